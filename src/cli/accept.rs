@@ -12,7 +12,7 @@ use renew_base::secrets::hide;
 use renew_base::sys::threads::stop::Stop;
 use renew_core::config::ConfigFile;
 use renew_core::decide::next_command::NextCommand;
-use renew_core::decide::plan::{Danger, DangerKind};
+use renew_core::decide::plan::{Refusal, RefusalKind};
 use renew_reconcile::Accepted;
 
 /// The `accept` command.
@@ -68,15 +68,15 @@ struct AcceptedPart {
     /// The name of the service.
     name: String,
     /// The refusals that this call has lifted.
-    accepted: Vec<DangerPart>,
+    accepted: Vec<RefusalPart>,
     /// Those that an earlier call has lifted.
-    accepted_before: Vec<DangerPart>,
+    accepted_before: Vec<RefusalPart>,
     /// The lost sites that it has forgotten.
     forgotten_sites: Vec<String>,
 }
 
 #[derive(Serialize)]
-struct DangerPart {
+struct RefusalPart {
     /// The key of the refusal, such as `mount_moved`.
     reason: &'static str,
     /// Its compose project.
@@ -85,10 +85,10 @@ struct DangerPart {
     message: String,
 }
 
-impl From<&Danger> for DangerPart {
-    fn from(danger: &Danger) -> DangerPart {
-        let (project, message) = (danger.project.clone(), hide(&danger.describe()));
-        DangerPart { reason: danger.kind.name(), project, message }
+impl From<&Refusal> for RefusalPart {
+    fn from(refusal: &Refusal) -> RefusalPart {
+        let (project, message) = (refusal.project.clone(), hide(&refusal.describe()));
+        RefusalPart { reason: refusal.kind.name(), project, message }
     }
 }
 
@@ -140,14 +140,14 @@ fn accept(
                         continue;
                     }
                 };
-            for danger in &now {
-                actor.record(request.config, "accept", Some(name), &danger.describe());
+            for refusal in &now {
+                actor.record(request.config, "accept", Some(name), &refusal.describe());
             }
             for site in &forgotten {
                 actor.record(request.config, "accept", Some(name), &format!("{site} is gone"));
             }
             let [accepted, accepted_before] =
-                [&now, &before].map(|all| all.iter().map(DangerPart::from).collect());
+                [&now, &before].map(|all| all.iter().map(RefusalPart::from).collect());
             parts.push(AcceptedPart {
                 name: name.clone(),
                 accepted,
@@ -155,7 +155,7 @@ fn accept(
                 forgotten_sites: forgotten,
             });
             // Nobody has seen yet what the older branch would refuse for the others.
-            if now.iter().any(|danger| danger.kind == DangerKind::BranchMovedBack) {
+            if now.iter().any(|refusal| refusal.kind == RefusalKind::BranchMovedBack) {
                 break;
             }
         }
@@ -167,9 +167,9 @@ fn accept(
 fn summary(services: &[AcceptedPart]) -> Vec<String> {
     let mut lines = Vec::new();
     for AcceptedPart { name, accepted, accepted_before, forgotten_sites } in services {
-        for (label, dangers) in [("accepted", accepted), ("accepted before", accepted_before)] {
+        for (label, refusals) in [("accepted", accepted), ("accepted before", accepted_before)] {
             lines.extend(
-                dangers.iter().map(|danger| format!("{name}: {label}: {}", danger.message)),
+                refusals.iter().map(|refusal| format!("{name}: {label}: {}", refusal.message)),
             );
         }
         let forgotten = forgotten_sites.iter();

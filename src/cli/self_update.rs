@@ -110,7 +110,7 @@ pub fn retry_remote(config: &Config, cancel: &Cancel, actor: Actor<'_>) -> Resul
 fn forgive(updater: &Updater<'_>, actor: Actor<'_>) -> Result<Answer, Problem> {
     updater.dir.change(Slots::forgive)?;
     actor.record(updater.config, "retry", None, "of renew itself");
-    let version = Updater::in_force(&updater.dir.load()?);
+    let version = Updater::in_use(&updater.dir.load()?);
     Ok(Answer::new("allowed", version, "is in use, and no version is marked bad any more"))
 }
 
@@ -167,12 +167,12 @@ pub fn excuse_mistake(file: &ConfigFile) {
 
 fn check(updater: &Updater<'_>) -> Result<Answer, Problem> {
     let slots = updater.dir.load()?;
-    let in_force = Updater::in_force(&slots);
+    let in_use = Updater::in_use(&slots);
     let Some(version) = updater.find_newer()? else {
-        return Ok(Answer::new("current", in_force, "is up to date"));
+        return Ok(Answer::new("current", in_use, "is up to date"));
     };
     Ok(match Updater::check_allowed(&slots, &version) {
-        Ok(()) => Answer::new("available", version, &format!("is available; this is {in_force}")),
+        Ok(()) => Answer::new("available", version, &format!("is available; this is {in_use}")),
         Err(problem) => Answer { result: "blocked", version, message: problem.to_string() },
     })
 }
@@ -181,9 +181,9 @@ fn update(updater: &Updater<'_>, to: Option<Version>) -> Result<Answer, Problem>
     let wanted = if to.is_some() { to.clone() } else { updater.find_newer()? };
     let lock = updater.dir.lock_updates(LOCK_PATIENCE)?;
     let (slots, package) = (updater.dir.load()?, Package::find().version);
-    let version = wanted.unwrap_or_else(|| Updater::in_force(&slots));
+    let version = wanted.unwrap_or_else(|| Updater::in_use(&slots));
     Updater::check_allowed(&slots, &version)?;
-    if version == Updater::in_force(&slots) {
+    if version == Updater::in_use(&slots) {
         let predicate = if to.is_some() { "is in use already" } else { "is up to date" };
         return Ok(Answer::new("current", version, predicate));
     }
@@ -216,7 +216,7 @@ fn back(file: &ConfigFile) -> Result<Answer, Problem> {
         let message = "renew runs from its package, so there is no version to go back to";
         return Err(Problem::setup(Cause::BackAlready, message, "install another package"));
     }
-    let version = Updater::in_force(&dir.load()?);
+    let version = Updater::in_use(&dir.load()?);
     if let Ok(usable) = load::load(Some(file)) {
         audit::record_for(&usable.config, "self-update", None, &format!("back to {version}"));
     }

@@ -58,8 +58,8 @@ pub fn carry_out(order: ServiceOrder, job: &RunJob, clients: &Clients<'_>) -> Re
             let service = config.service_here(name)?;
             let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
             renew_reconcile::accept(clients, &request, service).map(|accepted| {
-                for danger in accepted.now {
-                    note("accepted", &format!("accepted: {}", danger.description));
+                for refusal in accepted.now {
+                    note("accepted", &format!("accepted: {}", refusal.description));
                 }
             })
         }

@@ -15,6 +15,7 @@
 
 pub mod attempt;
 pub mod compared;
+pub mod decrypted_files;
 mod departures;
 mod deployment;
 pub mod downtime;
@@ -22,7 +23,6 @@ pub mod elsewhere;
 pub mod explanation;
 mod headline;
 pub mod history;
-pub mod opened_files;
 pub mod publish;
 mod sighting;
 

@@ -16,7 +16,7 @@ use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::secrets::hide;
 use renew_clients::connections::{Clients, LookupFailure};
-use renew_clients::lease::SlotOutlook;
+use renew_clients::lease::SlotForecast;
 use renew_core::decide::plan::{Action, Gist, ImagePair, ServiceKey};
 use renew_core::events::{Aside, Findings};
 use renew_core::state::history::ContainerEvidence;
@@ -103,7 +103,7 @@ pub struct ServiceReport {
     /// The changes that wait for a person; `None` if the run ended before it observed.
     pub wait_report: Option<WaitReport>,
     /// In the plan of a push, the state of the lease.
-    pub lease: Option<SlotOutlook>,
+    pub lease: Option<SlotForecast>,
 }
 
 /// The time without a running container that a run has caused or ended.
@@ -382,7 +382,10 @@ impl ServiceReport {
         // These warnings say that the stack does not get what its files seem to give it, such as a
         // secret that is still encrypted. They count only if the run has tried a change.
         let is_about_ignored_input = |it: &Problem| {
-            matches!(it.cause, Cause::SealedFile | Cause::UnresolvedReference | Cause::KeyIgnored)
+            matches!(
+                it.cause,
+                Cause::EncryptedFile | Cause::UnresolvedReference | Cause::KeyIgnored
+            )
         };
         matches!(self.result, Some(Outcome::Paused | Outcome::Unverified | Outcome::Failed))
             || self.tried.iter().any(|action| action.gist == Gist::StartedByHand)

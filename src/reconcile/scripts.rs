@@ -248,7 +248,7 @@ fn new_images(actions: &[Action], observed: &Observed) -> String {
         let name = Reference::parse(reference).ok()?.named()?.familiar_name();
         // Choose a digest that the local image has under this name. The one that the registry has
         // reported for the tag is preferred.
-        let mut digests = image.meant.iter().chain(&image.digests);
+        let mut digests = image.announced_digest.iter().chain(&image.digests);
         let digest = digests
             .find(|it| image.digests.contains(*it) && it.split('@').next() == Some(&name))?;
         // An image that is running already, or that is built on this host, gets no line.

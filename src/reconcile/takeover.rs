@@ -53,7 +53,7 @@ use renew_core::state::repository::commits;
 use renew_core::state::{Record, ServiceRecord, Unlike};
 use renew_stacks::model::difference;
 use renew_stacks::model::likeness::is_comparable;
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::source::target::may_deploy;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::stack::{Stack, Stacks};
@@ -406,8 +406,8 @@ impl StackTakeover<'_> {
         }
         // The containers may not mount the files that renew has decrypted (`opened`), as after
         // compose by hand. The record then gets the mounts that they really have.
-        if !opened::are_mounted(&record.definition, unrecorded.mounts()) {
-            opened::take_from_mounts(&mut record.definition, unrecorded.mounts());
+        if !decrypted::are_mounted(&record.definition, unrecorded.mounts()) {
+            decrypted::take_from_mounts(&mut record.definition, unrecorded.mounts());
             record.definition_sha256 = sha256(&record.definition.to_string());
         }
         Ok(Some(ServiceRecord { first_seen: Some(note), ..record }))

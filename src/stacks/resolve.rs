@@ -14,7 +14,7 @@ pub mod env_command;
 pub mod env_file;
 pub mod export;
 mod failure;
-mod footprint;
+mod input_set;
 pub mod inputs;
 pub mod kept_output;
 pub mod plain_files;
@@ -298,8 +298,8 @@ impl<'a> Resolver<'a> {
         export.links().refuse_named(&named, &referenced_files::mounted(&model))?;
         let recipes = recipe::of_model(self.git, export, view)?;
         let yamls = export.opened_texts(&opened);
-        let commit = footprint::named_commit(self.revision.commit, &yamls.concat(), &all_texts);
-        let whole = footprint::whole_paths(&mounted.all, &recipes, commit.as_ref());
+        let commit = input_set::named_commit(self.revision.commit, &yamls.concat(), &all_texts);
+        let whole = input_set::whole_paths(&mounted.all, &recipes, commit.as_ref());
         let services = self.services(&detour.scope, &model)?;
         let unset = unset_variables(&format!("{warnings}\n{more}"), &all_texts);
         Ok(Resolved {
@@ -330,8 +330,8 @@ impl<'a> Resolver<'a> {
             warnings: Vec::from_iter(unset.into_values().collect::<BTreeSet<String>>()),
             encrypted: encrypted::by_service(view, &all_texts),
             env_sha256: env.sha256().map(str::to_owned),
-            // The footprint comes last, because the other fields add looked-up paths to it.
-            footprint: footprint::take(self.git, export, tree, spec, &whole),
+            // The input set comes last, because the other fields add looked-up paths to it.
+            input_set: input_set::take(self.git, export, tree, spec, &whole),
             model,
             ..Resolved::default()
         })

@@ -12,7 +12,7 @@ mod tests;
 
 use std::ops::Deref;
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::host::HostStatus;
 use circumstances::Circumstances;
 use kinds::{Finder, Row, TABLE};
@@ -30,7 +30,7 @@ pub struct Condition {
     /// The command that its remedy gives, if that is one of the five.
     pub next_command: Option<NextCommand>,
     /// Its subject, its start, its description and its remedy.
-    pub words: Attention,
+    pub words: ConditionWords,
 }
 
 /// The conditions of a host, in the order in which views show them.
@@ -41,7 +41,7 @@ impl Conditions {
     /// Lists those of a `status`.
     pub fn of(
         status: &HostStatus,
-        stored_problems: &[(Kind, Attention)],
+        stored_problems: &[(Kind, ConditionWords)],
         engine_error: Option<&Problem>,
     ) -> Conditions {
         let have_runs_stopped = stored_problems.iter().any(|(kind, _)| *kind == Kind::NotRunning);
@@ -67,7 +67,7 @@ impl Conditions {
         all
     }
 
-    fn add(&mut self, row: &Row, found: impl IntoIterator<Item = Attention>) {
+    fn add(&mut self, row: &Row, found: impl IntoIterator<Item = ConditionWords>) {
         for words in found {
             let urgency = if words.meanwhile.is_some() { Urgency::CanWait } else { row.urgency };
             self.0.push(Condition {
@@ -101,7 +101,7 @@ impl Conditions {
     }
 
     /// Drops the warnings that the owner has acknowledged.
-    pub fn silence(&mut self, is_acknowledged: impl Fn(&Attention) -> bool) {
+    pub fn silence(&mut self, is_acknowledged: impl Fn(&ConditionWords) -> bool) {
         self.0.retain(|it| it.urgency != Urgency::Warning || !is_acknowledged(it));
     }
 
@@ -172,9 +172,9 @@ impl Condition {
 }
 
 impl Deref for Condition {
-    type Target = Attention;
+    type Target = ConditionWords;
 
-    fn deref(&self) -> &Attention {
+    fn deref(&self) -> &ConditionWords {
         &self.words
     }
 }

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Serialize;
 
 use super::answer_parts::HeadPart;
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::leases;
 use super::live::{Live, LiveService};
 use super::pushed::PushStatus;
@@ -24,9 +24,9 @@ pub struct HostStatus {
     /// The services of this host, in the order of the configuration.
     pub services: Vec<ServiceStatus>,
     /// Conditions that need an operator.
-    pub needs_human: Vec<Attention>,
+    pub needs_human: Vec<ConditionWords>,
     /// Settings that work, but put the host at risk.
-    pub warnings: Vec<Attention>,
+    pub warnings: Vec<ConditionWords>,
     /// Saved local work, oldest first.
     pub put_aside: Vec<SavedWorkEntry>,
     /// The lease slots that this host holds or may hold.
@@ -66,10 +66,10 @@ pub struct Document<'s> {
     /// One entry for each service of this host, or for those that were named.
     services: Vec<ServicePart<'s>>,
     /// What somebody should look at.
-    needs_human: &'s [Attention],
+    needs_human: &'s [ConditionWords],
     /// What can wait, such as `service_removed`, `new_stack`, `orphan`, `volume_differs`, `network_differs`, and the risks
     /// `exposes_repository`, `remote_unprotected` and `env_file_open`. Mounts are those that the last run saw.
-    warnings: &'s [Attention],
+    warnings: &'s [ConditionWords],
     /// The [local work](rules/drift.md#local-work-and-untracked-files) that syncs have saved, the oldest
     /// first.
     put_aside: &'s [SavedWorkEntry],

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::conditions::{Condition, Conditions, Kind, Urgency, suspensions};
 use super::host::HostStatus;
 use super::live::Live;
@@ -36,7 +36,7 @@ pub struct HostScan<'c> {
     pub config: &'c Config,
     /// Its lists of conditions are still empty.
     pub status: HostStatus,
-    stored_problems: Vec<(Kind, Attention)>,
+    stored_problems: Vec<(Kind, ConditionWords)>,
     engine_error: Option<Problem>,
 }
 
@@ -70,7 +70,7 @@ impl<'c> HostScan<'c> {
         self.add(Kind::Delivery, delivery_warnings(self.config, open));
         self.add(Kind::Download, download_warning(state));
         let of_pass = self.readable(pass_problems::load(state)).into_iter().flatten();
-        self.add(Kind::Pass, of_pass.map(|problem| Attention::from_stored(None, problem)));
+        self.add(Kind::Pass, of_pass.map(|problem| ConditionWords::from_stored(None, problem)));
         self.status.pushed = self.readable(PushStatus::read(self.config, state)).flatten();
         let slots = SlotDir::at(&self.config.state_dir);
         // In a container that folder only has the helper's copy of the state.
@@ -83,8 +83,11 @@ impl<'c> HostScan<'c> {
         }
         self.status.put_aside =
             local_work::load(state).into_iter().filter(SavedWorkEntry::exists).collect();
-        for (slot, attention) in leases::read(state) {
-            self.add(if slot.needs_human { Kind::KeptSlot } else { Kind::OpenSlot }, [attention]);
+        for (slot, condition_words) in leases::read(state) {
+            self.add(
+                if slot.needs_human { Kind::KeptSlot } else { Kind::OpenSlot },
+                [condition_words],
+            );
             self.status.leases.push(slot);
         }
     }
@@ -124,7 +127,7 @@ impl<'c> HostScan<'c> {
     }
 
     /// Adds problems of one kind.
-    pub fn add(&mut self, kind: Kind, found: impl IntoIterator<Item = Attention>) {
+    pub fn add(&mut self, kind: Kind, found: impl IntoIterator<Item = ConditionWords>) {
         self.stored_problems.extend(found.into_iter().map(|words| (kind, words)));
     }
 
@@ -179,14 +182,14 @@ impl Deref for Overview {
     }
 }
 
-fn bad_time_zone() -> Option<Attention> {
+fn bad_time_zone() -> Option<ConditionWords> {
     let message = format!("{}: times are in UTC", zone::check().err()?);
-    Some(Attention::new(None, "time_zone", message, "correct TZ or /etc/localtime"))
+    Some(ConditionWords::new(None, "time_zone", message, "correct TZ or /etc/localtime"))
 }
 
 /// Describes the disks of the state directory and of the clone that are read-only or full, each once.
 /// The status has to look by itself, since a run cannot record anything on such a disk.
-fn unwritable_disks(config: &Config) -> Vec<Attention> {
+fn unwritable_disks(config: &Config) -> Vec<ConditionWords> {
     let mut dirs = vec![
         (&config.state_dir, "no run can record anything, so this status may be out of date"),
         (&config.repo.dir, "no commit can be fetched"),
@@ -201,32 +204,32 @@ fn unwritable_disks(config: &Config) -> Vec<Attention> {
             (Cause::DiskFull, "full", free_space(dir))
         };
         let message = format!("the disk of {} is {condition}: {consequence}", dir.display());
-        parts.push(Attention::new(None, cause.key(), message, resolution));
+        parts.push(ConditionWords::new(None, cause.key(), message, resolution));
     }
     parts
 }
 
 /// Describes the other disks that are short of space.
-fn low_disks(config: &Config, state: &StateDir, open: &[OpenProblem]) -> Vec<Attention> {
+fn low_disks(config: &Config, state: &StateDir, open: &[OpenProblem]) -> Vec<ConditionWords> {
     let own = [&config.state_dir, &config.repo.dir].map(|folder| Concern::of_disk(folder));
     let mut found = Vec::new();
     for disk in events::disks(config, engine_folder::load(state).as_deref(), open) {
         let is_told = disk.is_full && own.contains(&disk.concern);
         let Some(low) = disk.shortage.filter(|_| !is_told) else { continue };
         let since = open.iter().find(|it| it.concern == disk.concern).map(|it| it.problem.since);
-        found.push(Attention {
+        found.push(ConditionWords {
             since,
-            ..Attention::new(None, &low.reason, low.message, low.resolution)
+            ..ConditionWords::new(None, &low.reason, low.message, low.resolution)
         });
     }
     found
 }
 
 /// Says that the services are judged against an older commit than the remote has.
-fn download_warning(state: &StateDir) -> Option<Attention> {
+fn download_warning(state: &StateDir) -> Option<ConditionWords> {
     ChildRecord::read(&state.running_download()).filter(ChildRecord::is_alive)?;
     let message = "a new commit is still being downloaded";
-    Some(Attention::new(
+    Some(ConditionWords::new(
         None,
         Cause::Downloading.key(),
         message,
@@ -235,7 +238,7 @@ fn download_warning(state: &StateDir) -> Option<Attention> {
 }
 
 /// Lists the receivers whose last notice was lost, and a heartbeat that fails.
-fn delivery_warnings(config: &Config, open: &[OpenProblem]) -> Vec<Attention> {
+fn delivery_warnings(config: &Config, open: &[OpenProblem]) -> Vec<ConditionWords> {
     let mut warnings = Vec::new();
     for OpenProblem { concern, problem, .. } in open {
         let is_heartbeat = Cause::from_key(&problem.reason) == Cause::Heartbeat;
@@ -248,7 +251,8 @@ fn delivery_warnings(config: &Config, open: &[OpenProblem]) -> Vec<Attention> {
             continue;
         };
         warnings.push(
-            Attention::new(None, &problem.reason, &problem.message, advice).began(problem.since),
+            ConditionWords::new(None, &problem.reason, &problem.message, advice)
+                .began(problem.since),
         );
     }
     warnings

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use renew_core::config::{SELF_LEASE, way_forward};
 use renew_core::decide::next_command::NextCommand;
 use renew_core::state::StateDir;
@@ -30,7 +30,7 @@ pub struct SlotStatus {
 }
 
 /// Lists the slots, each with its description for the operator.
-pub fn read(state: &StateDir) -> Vec<(SlotStatus, Attention)> {
+pub fn read(state: &StateDir) -> Vec<(SlotStatus, ConditionWords)> {
     let mut slots = Vec::new();
     for name in leases::names(state) {
         // The runs of the service report a journal that cannot be read.
@@ -45,7 +45,7 @@ fn describe(
     name: &str,
     journal: &Journal,
     entry: &SlotEntry,
-) -> (SlotStatus, Attention) {
+) -> (SlotStatus, ConditionWords) {
     let SlotEntry { server, group, id, since, granted, .. } = entry.clone();
     let slot = format!("a slot of lease group {group} (id {id})");
     let subject = if name == SELF_LEASE { "--self" } else { name };
@@ -74,9 +74,10 @@ fn describe(
             format!("a run gives it back when the change is verified; {unlock}"),
         ),
     };
-    let attention = Attention::new(Some(name), &format!("lease_{state}"), message, resolution);
+    let condition_words =
+        ConditionWords::new(Some(name), &format!("lease_{state}"), message, resolution);
     let needs_human = journal.unreleased.is_some() || journal.kept.is_some();
     let service = name.to_owned();
     let status = SlotStatus { service, server, group, id, state, since, needs_human };
-    (status, attention.began(since))
+    (status, condition_words.began(since))
 }

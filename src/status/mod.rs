@@ -2,7 +2,7 @@
 //! what is wrong, and the other files turn both into a document, metrics and a page.
 
 mod answer_parts;
-mod attention;
+mod condition_words;
 mod conditions;
 mod host;
 mod host_scan;
@@ -24,7 +24,7 @@ mod unmanaged;
 mod waits;
 
 pub use answer_parts::{AnswersPart, HeadPart};
-pub use attention::Attention;
+pub use condition_words::ConditionWords;
 pub use conditions::{Condition, Conditions, Kind, Urgency};
 pub use host::HostStatus;
 pub use host_scan::{HostScan, Overview};

@@ -14,7 +14,7 @@ use chrono::{DateTime, Local, Utc};
 use sha2::{Digest, Sha256};
 
 use super::time::{ago, minute};
-use super::{Attention, Conditions, HeadPart, HostStatus, Kind, Urgency};
+use super::{ConditionWords, Conditions, HeadPart, HostStatus, Kind, Urgency};
 use markup::{Aside, commit, escape, in_the_past, link, with_code, with_commands, with_links};
 use renew_base::sys::env::hostname;
 use renew_core::config::Config;
@@ -66,9 +66,9 @@ pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String 
 /// What stands above the services. A failure that was undone is only a line in its row.
 struct Cards<'a> {
     /// What needs a human. That of a service which is down comes first.
-    urgent: Vec<&'a Attention>,
+    urgent: Vec<&'a ConditionWords>,
     /// The services that do not work, and have no other card. A deployment shows in its row.
-    failing: Vec<&'a Attention>,
+    failing: Vec<&'a ConditionWords>,
 }
 
 impl<'a> Cards<'a> {
@@ -85,13 +85,13 @@ impl<'a> Cards<'a> {
     }
 }
 
-fn is_deployed(status: &HostStatus, condition: &Attention) -> bool {
+fn is_deployed(status: &HostStatus, condition: &ConditionWords) -> bool {
     let mut deployed = status.services.iter().filter(|it| it.answers.is_deploying());
     deployed.any(|it| condition.service.as_ref() == Some(&it.name))
 }
 
 /// One card for all services that do not work.
-fn failing(items: &[&Attention]) -> String {
+fn failing(items: &[&ConditionWords]) -> String {
     if items.is_empty() {
         return String::new();
     }
@@ -185,7 +185,7 @@ fn conditions(
     config: &Config,
     heading: &str,
     class: &str,
-    items: &[&Attention],
+    items: &[&ConditionWords],
     now: DateTime<Utc>,
 ) -> String {
     if items.is_empty() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use chrono::{DateTime, Local, TimeDelta, Utc};
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
 use renew_base::sys::timers;
@@ -52,7 +52,7 @@ fn overdue_since(
 }
 
 /// Describes the end of the runs, if some service has had none for long.
-pub(super) fn stopped(config: &Config, host: &HostStatus) -> Option<Attention> {
+pub(super) fn stopped(config: &Config, host: &HostStatus) -> Option<ConditionWords> {
     let (mut names, mut latest) = (Vec::new(), None);
     for stored in &host.services {
         let Some(service) = config.service(&stored.name) else { continue };
@@ -69,5 +69,5 @@ pub(super) fn stopped(config: &Config, host: &HostStatus) -> Option<Attention> {
         None => "start the daemon (`renew run`); `renew doctor` checks its unit".to_owned(),
     };
     let message = format!("nobody updates or heals {names}");
-    Some(Attention::new(None, "not_running", message, resolution).began(latest?))
+    Some(ConditionWords::new(None, "not_running", message, resolution).began(latest?))
 }

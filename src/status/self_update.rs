@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use renew_base::problem::Problem;
 use renew_core::state::self_update::slot_dir::SlotDir;
 use renew_core::state::self_update::slots::{
@@ -54,13 +54,18 @@ impl UpdateStatus {
     ///
     /// # Errors
     /// Fails if `slots.json` is unreadable or too new.
-    pub fn read(dir: &SlotDir) -> Result<(UpdateStatus, Vec<Attention>), Problem> {
+    pub fn read(dir: &SlotDir) -> Result<(UpdateStatus, Vec<ConditionWords>), Problem> {
         let slots = dir.load()?;
         let problems = slots.setback().into_iter().chain(dir.damage());
-        let mut conditions: Vec<Attention> = problems.map(Attention::from).collect();
+        let mut conditions: Vec<ConditionWords> = problems.map(ConditionWords::from).collect();
         let Slots { current, trial, bad, refused, halted, search, .. } = slots;
         if let Some(error) = &search.error {
-            conditions.push(Attention::new(None, &error.reason, &error.message, &error.resolution));
+            conditions.push(ConditionWords::new(
+                None,
+                &error.reason,
+                &error.message,
+                &error.resolution,
+            ));
         }
         let trial = trial.map(|trial| TrialStatus {
             version: trial.binary.version,

@@ -7,7 +7,7 @@ use chrono::{DateTime, Local, SecondsFormat, Utc};
 use serde::Serialize;
 
 use super::answer_parts::AnswersPart;
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::images::{self, ImagePart};
 use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
 use super::waits::is_overtaken;
@@ -329,13 +329,13 @@ impl ServiceStatus {
     }
 
     /// Describes a condition that it has.
-    pub(super) fn attention(
+    pub(super) fn condition_words(
         &self,
         reason: &str,
         message: impl Into<String>,
         resolution: impl Into<String>,
-    ) -> Attention {
-        Attention::new(Some(&self.name), reason, message, resolution)
+    ) -> ConditionWords {
+        ConditionWords::new(Some(&self.name), reason, message, resolution)
     }
 
     /// Returns true if the last run has left it running, and no change has begun since.

@@ -1,6 +1,6 @@
 //! Warns of snapshots and set-aside data that have no service, or that a build would take in.
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use renew_base::problem::Cause;
 use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::text::dockerignore::excludes;
@@ -11,7 +11,7 @@ use renew_core::state::{DataCopy, DataRecord, Record};
 const IGNORE_BYTES_MAX: u64 = 1 << 20;
 
 /// Warns of each build context that would take snapshots into an image.
-pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
+pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<ConditionWords> {
     let mut warnings = Vec::new();
     for (context, holder) in &data.contexts {
         let (file, inside) =
@@ -25,7 +25,7 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
                 holder.display()
             );
             let resolution = format!("add the line **/.renew-data to {}, in git", file.display());
-            warnings.push(Attention::new(
+            warnings.push(ConditionWords::new(
                 Some(name),
                 Cause::CopyInContext.key(),
                 message,
@@ -37,7 +37,7 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<Attention> {
 }
 
 /// Warns of the snapshots and set-aside data of each service that has left the configuration.
-pub(super) fn of_removed(name: &str, record: &Record) -> Vec<Attention> {
+pub(super) fn of_removed(name: &str, record: &Record) -> Vec<ConditionWords> {
     let warning = |copy: &DataCopy| {
         let message = format!(
             "the service is gone, and a copy of its data is left in {} ({})",
@@ -45,7 +45,7 @@ pub(super) fn of_removed(name: &str, record: &Record) -> Vec<Attention> {
             bytes(copy.bytes)
         );
         let resolution = format!("`renew discard {name} --copy {}` deletes it", copy.id());
-        Attention::new(Some(name), Cause::CopyLeft.key(), message, resolution)
+        ConditionWords::new(Some(name), Cause::CopyLeft.key(), message, resolution)
     };
     record.shown_copies().iter().map(warning).collect()
 }

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use super::attention::Attention;
+use super::condition_words::ConditionWords;
 use super::host::HostStatus;
 use super::service::ServiceStatus;
 use super::stray_snapshots;
@@ -14,11 +14,15 @@ use renew_core::state::containers::left_running;
 use renew_core::state::{Record, StateDir};
 
 /// A warning for each.
-pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> Vec<Attention> {
+pub(super) fn warnings(
+    config: &Config,
+    state: &StateDir,
+    host: &HostStatus,
+) -> Vec<ConditionWords> {
     let mut warnings = Vec::new();
     for (name, left) in left_running::load(state) {
         let reason = Cause::ServiceRemoved;
-        let part = Attention::new(Some(&name), reason.key(), left.message, left.resolution);
+        let part = ConditionWords::new(Some(&name), reason.key(), left.message, left.resolution);
         warnings.push(part.began(left.since));
     }
     for ServiceStatus { name, record, .. } in &host.services {
@@ -33,15 +37,15 @@ pub(super) fn warnings(config: &Config, state: &StateDir, host: &HostStatus) -> 
         paths.any(|path| Path::new(path).ends_with(file))
     };
     let Some(stored) = config.stored_folders().load() else { return warnings };
-    warnings.extend(unclaimed(&stored, config, host.at, &is_used).map(Attention::from));
+    warnings.extend(unclaimed(&stored, config, host.at, &is_used).map(ConditionWords::from));
     for Omission { service, warning, .. } in config.present_omissions(stored) {
-        warnings.push(Attention { service, ..warning.into() });
+        warnings.push(ConditionWords { service, ..warning.into() });
     }
     warnings
 }
 
 /// Describes the containers of a service that left the configuration, until a sync reports them.
-pub(super) fn of_removed(name: &str, record: &Record) -> Option<Attention> {
+pub(super) fn of_removed(name: &str, record: &Record) -> Option<ConditionWords> {
     let mut left = Vec::new();
     for (project, past) in &record.projects {
         let services: Vec<&str> = past.services.keys().map(String::as_str).collect();
@@ -54,18 +58,18 @@ pub(super) fn of_removed(name: &str, record: &Record) -> Option<Attention> {
     );
     let resolution =
         format!("`docker compose -p {project} down` removes the containers, but no volume");
-    Some(Attention::new(Some(name), Cause::ServiceRemoved.key(), message, resolution))
+    Some(ConditionWords::new(Some(name), Cause::ServiceRemoved.key(), message, resolution))
 }
 
 /// Warns the services whose tags another has moved, unless a run of their own has done so.
-pub(super) fn of_shared_tags(services: &[ServiceStatus]) -> Vec<Attention> {
+pub(super) fn of_shared_tags(services: &[ServiceStatus]) -> Vec<ConditionWords> {
     let tags = Vec::from_iter(services.iter().flat_map(|it| it.record.shared_tags.clone()));
     let mut warnings = Vec::new();
     for ServiceStatus { name, record, history, .. } in services {
         if let Some(warning) = record.warning_of(name, &tags)
             && !history.warnings.iter().any(|it| Cause::from_key(&it.reason) == warning.cause)
         {
-            warnings.push(Attention { service: Some(name.clone()), ..warning.into() });
+            warnings.push(ConditionWords { service: Some(name.clone()), ..warning.into() });
         }
     }
     warnings

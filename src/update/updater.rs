@@ -52,7 +52,7 @@ impl<'a> Updater<'a> {
     }
 
     /// The version that runs outside a trial.
-    pub fn in_force(slots: &Slots) -> Version {
+    pub fn in_use(slots: &Slots) -> Version {
         slots.kept().map(|kept| kept.version.clone()).fold(Package::find().version, Version::max)
     }
 
@@ -62,8 +62,8 @@ impl<'a> Updater<'a> {
     /// Fails if there is no source, or it cannot be asked.
     pub fn find_newer(&self) -> Result<Option<Version>, Problem> {
         let highest = versions::highest(&self.tags()?, self.config.self_update.channel);
-        let in_force = Self::in_force(&self.dir.load()?);
-        Ok(highest.filter(|highest| *highest > in_force))
+        let in_use = Self::in_use(&self.dir.load()?);
+        Ok(highest.filter(|highest| *highest > in_use))
     }
 
     /// Checks that the source has a tag for `version`.

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use renew_core::config::discover::catalogue;
 use renew_core::config::last_good::LastGood;
 use renew_core::events::EventLine;
-use renew_core::state::cache::footprint::Unchanged;
+use renew_core::state::cache::input_set::Unchanged;
 use renew_core::state::containers::arrivals;
 use renew_core::state::events::{event_summary::EventSummary, reported::Said};
 use renew_core::state::images::{engine_folder, manifests};

@@ -8,7 +8,7 @@ mod source;
 use std::fs;
 use std::process::Command;
 
-use renew_core::config::field_type::{FieldType, Preset};
+use renew_core::config::field_type::{DefaultValue, FieldType};
 use renew_core::config::fields::FIELDS;
 
 use crate::docs::root;
@@ -68,11 +68,11 @@ fn fields() -> String {
             .to_owned();
     for block in [None].into_iter().chain(BLOCKS.map(Some)) {
         let rows = FIELDS.iter().filter(|field| block_of(field.path) == block).map(|field| {
-            let default = match field.preset {
-                Preset::Required => "required".to_owned(),
-                Preset::Nothing => "none".to_owned(),
-                Preset::Is(text) => format!("`{text}`"),
-                Preset::Described(words) => words.to_owned(),
+            let default = match field.default_value {
+                DefaultValue::Required => "required".to_owned(),
+                DefaultValue::Nothing => "none".to_owned(),
+                DefaultValue::Is(text) => format!("`{text}`"),
+                DefaultValue::Described(words) => words.to_owned(),
             };
             vec![
                 format!("`{}`", field.path),

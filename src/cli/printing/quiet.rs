@@ -15,7 +15,7 @@ use crate::status::time::ago;
 use renew_base::problem::{Cause, Trouble};
 use renew_core::decide::plan::Reason;
 use renew_core::decide::repeat::is_due;
-use renew_core::events::{Concern, EventName, Lasting, OpenProblem};
+use renew_core::events::{Concern, EventName, LastingProblem, OpenProblem};
 use renew_core::state::StateDir;
 use renew_core::state::events::reported;
 use renew_core::state::events::reported::{ReportedProblem, ReportedProblems};
@@ -86,7 +86,7 @@ fn compare(
     for (key, name, OpenProblem { problem, well_since, .. }) in watched_problems(report, ledger) {
         let known = before.get(&key).filter(|said| said.since == problem.since);
         watched.push(match well_since {
-            Some(_) => format!("{name}: {}", Lasting::WAS_UNHEALTHY),
+            Some(_) => format!("{name}: {}", LastingProblem::WAS_UNHEALTHY),
             None => format!("{name}: {}", one_line(&problem.message)),
         });
         found.insert(key, known.unwrap_or(problem).clone());
@@ -143,11 +143,11 @@ fn new_remarks(
         let prefix = format!("{}/", service.name);
         for (image, failure) in service.unchecked_images() {
             let lasting =
-                Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
+                LastingProblem::new(EventName::Stale, Cause::ImageUnknown.key(), &failure.why, "");
             found.insert(format!("{prefix}{image}"), lasting.reported(now));
         }
         if let Some(id) = service.approval_id() {
-            let asked = Lasting::new(
+            let asked = LastingProblem::new(
                 EventName::Deferred,
                 Cause::NeedsApproval.key(),
                 "a change needs approval",
@@ -156,7 +156,7 @@ fn new_remarks(
             found.insert(format!("{prefix}{id}"), asked.reported(now));
         }
         if let Some(warning) = service.starts_by_hand_warning() {
-            let lasting = Lasting::of(warning, Outcome::Deferred);
+            let lasting = LastingProblem::of(warning, Outcome::Deferred);
             found.insert(format!("{prefix}{}", warning.message), lasting.reported(now));
         }
         reported.retain(|key, _| !key.starts_with(&prefix) || found.contains_key(key));
@@ -171,11 +171,11 @@ fn problems(
     report: &Report,
     names: &str,
     ledger: &[OpenProblem],
-) -> Vec<(String, Concern, Lasting)> {
+) -> Vec<(String, Concern, LastingProblem)> {
     let mut found = Vec::new();
     for problem in report.problems.iter().filter(|it| it.trouble != Trouble::Interrupted) {
         let key = format!("~{} {names}", problem.cause).trim_end().to_owned();
-        let lasting = Lasting::of(problem, Outcome::Failed);
+        let lasting = LastingProblem::of(problem, Outcome::Failed);
         found.push((key, Concern::Pass(lasting.reason.clone()), lasting));
     }
     for service in &report.services {
@@ -187,7 +187,7 @@ fn problems(
 
 /// The place in the ledger of the problem that a run reports. What has kept the run from its work is not stored
 /// with the service, whose own entry may be about an older problem.
-fn concern_of(run: &ServiceReport, problem: &Lasting, ledger: &[OpenProblem]) -> Concern {
+fn concern_of(run: &ServiceReport, problem: &LastingProblem, ledger: &[OpenProblem]) -> Concern {
     let of_pass = Concern::Pass(problem.reason.clone());
     if run.baseline.commit.is_empty() && ledger.iter().any(|it| it.concern == of_pass) {
         of_pass
@@ -236,7 +236,7 @@ fn watches(service: &str) -> [(Concern, String); 2] {
 /// hold a locked service or a wrong command line, so those are known by their words.
 fn is_told(
     said: &ReportedProblem,
-    found: &Lasting,
+    found: &LastingProblem,
     open: Option<&OpenProblem>,
     now: DateTime<Utc>,
 ) -> bool {

@@ -15,7 +15,7 @@ use super::untrusted_text::{self, one_line};
 use crate::status::time;
 use brief::Omitted;
 use renew_base::problem::Cause;
-use renew_clients::lease::SlotOutlook;
+use renew_clients::lease::SlotForecast;
 use renew_core::config::hints;
 use renew_core::decide::plan::{Action, Reason, Step};
 use renew_core::state::history::{self, ContainerEvidence};
@@ -62,7 +62,7 @@ struct ServicePart<'r> {
     notes: &'r [String],
     /// The state of its lease, only in the answer to `renew push --plan`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    lease: Option<&'r SlotOutlook>,
+    lease: Option<&'r SlotForecast>,
 }
 
 #[derive(Serialize)]
@@ -303,7 +303,7 @@ pub fn sync(
 
 /// Returns true if the table of a sync lists the action.
 fn needs_row(action: &Action, logged: LoggedDetail) -> bool {
-    let notable = is_news(action) || action.reason.is_withheld_by_policy();
+    let notable = is_news(action) || action.reason.is_kept_back_by_policy();
     notable && (logged == LoggedDetail::Progress || action.step == Step::Nothing)
 }
 

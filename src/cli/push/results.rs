@@ -17,7 +17,7 @@ use crate::push::sender::delivery::{DeliveryEnd, Errand};
 use crate::push::sender::rollout::{HostChoice, HostResult, Rollout, n_reached};
 use crate::push::sender::self_update::UpdateEnd;
 use renew_base::problem::{Cause, Problem, Trouble};
-use renew_clients::lease::SlotOutlook;
+use renew_clients::lease::SlotForecast;
 use renew_core::decide::outcome::Outcome;
 use renew_core::decide::plan::{Reason, Step};
 use renew_core::state::history::{ContainerEvidence, StoredProblem};
@@ -147,7 +147,7 @@ fn foreseen_code(plan: &Value) -> u8 {
 /// The refusal of a lease that would stop the push of a plan. A holder is no obstacle if the push has
 /// `reached` it by then, and ends its change.
 fn lease_refusal(plan: &Value, reached: &[&Value]) -> Option<StoredProblem> {
-    let forecast = |service: &Value| SlotOutlook::deserialize(&service["lease"]).ok();
+    let forecast = |service: &Value| SlotForecast::deserialize(&service["lease"]).ok();
     // A fix frees the slot even if it then waits for a window.
     let keeps_slot = |reason: Reason| reason.puts_off() && reason != Reason::Deferred;
     let waits = |action: &Value| text(&action["reason"]).parse().is_ok_and(keeps_slot);

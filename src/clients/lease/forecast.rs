@@ -9,7 +9,7 @@ use renew_core::state::history::StoredProblem;
 
 /// What the plan of a push knows about the slot of a service.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SlotOutlook {
+pub struct SlotForecast {
     /// Its group.
     pub group: String,
     /// The id under which this host holds it.
@@ -28,7 +28,7 @@ impl Slot<'_> {
     ///
     /// # Errors
     /// Fails if no lease is configured, or the journal cannot be read.
-    pub fn foresee(&self, is_needed: bool) -> Result<SlotOutlook, Problem> {
+    pub fn foresee(&self, is_needed: bool) -> Result<SlotForecast, Problem> {
         let (lease, journal) = (self.configured()?, self.journal()?);
         let (entry, mut held_by) = (self.entry(lease), None);
         let mut ask = || match self.server(&entry)? {
@@ -44,6 +44,6 @@ impl Slot<'_> {
         };
         let error = if is_needed { ask().err() } else { None };
         let refusal = error.map(|error| StoredProblem::from(&error.problem(self.name, &entry)));
-        Ok(SlotOutlook { group: entry.group, id: entry.id, is_needed, held_by, refusal })
+        Ok(SlotForecast { group: entry.group, id: entry.id, is_needed, held_by, refusal })
     }
 }

@@ -15,7 +15,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub use forecast::SlotOutlook;
+pub use forecast::SlotForecast;
 use refusal::SlotError;
 pub use refusal::TURN_MAX;
 use renew_base::problem::{Cause, Problem};

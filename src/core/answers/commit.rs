@@ -219,7 +219,7 @@ fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
 /// Names the tracked files of a service that keep this host's content, with both ways out. Under `git_wins`
 /// there is nothing to do.
 fn written_files(service: &ServiceAnswers) -> Option<String> {
-    let files = Vec::from_iter(service.written_files.difference(&service.ceded_files).cloned());
+    let files = Vec::from_iter(service.written_files.difference(&service.git_wins_files).cloned());
     let (was, it) = match files.len() {
         0 => return None,
         1 => ("was", "it"),

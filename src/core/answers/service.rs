@@ -8,7 +8,7 @@ use chrono::{DateTime, Utc};
 use super::incident::Incident;
 use crate::decide::answers::{AgainstGit, Health, WaitsFor};
 use crate::decide::next_command::start_advice;
-use crate::decide::plan::{DangerKind, ServiceKey};
+use crate::decide::plan::{RefusalKind, ServiceKey};
 use crate::state::StoredKey::{self, Known};
 use crate::state::record::stops::Stop;
 use crate::state::repository::head::Head;
@@ -63,7 +63,7 @@ pub struct ServiceAnswers {
     /// The tracked files that have been written in a writable mount.
     pub written_files: BTreeSet<String>,
     /// The files that `git_wins` lists.
-    pub ceded_files: BTreeSet<String>,
+    pub git_wins_files: BTreeSet<String>,
     /// Its sites, with their last replies.
     pub sites: KnownSites,
     /// The compose services whose site has died between changes, each with a sentence on that.
@@ -212,7 +212,7 @@ impl ServiceAnswers {
             change,
             overrides: compared.overrides,
             written_files: compared.written_files,
-            ceded_files: compared.ceded_files,
+            git_wins_files: compared.git_wins_files,
             observed_own_project: compared.observed_own_project,
             refusals: compared.refusals,
             seen_strangers: compared.strangers,
@@ -436,7 +436,7 @@ fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) ->
         Position::Failed(_, Prospect::Blocked) => {
             // A consent is stored as a fingerprint, which begins with the word of its kind.
             let mut new = record.accepted.difference(&compared.accepted);
-            new.any(|fingerprint| fingerprint.starts_with(DangerKind::WrittenFile.name()))
+            new.any(|fingerprint| fingerprint.starts_with(RefusalKind::WrittenFile.name()))
         }
         _ => false,
     };

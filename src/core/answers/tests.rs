@@ -38,18 +38,18 @@ fn web() -> ServiceKey {
 
 impl Host {
     fn new() -> Host {
-        let (layout, footprints) = ("layout".to_owned(), ["files".to_owned()]);
+        let (layout, input_sets) = ("layout".to_owned(), ["files".to_owned()]);
         let shop = HeadService { mode: ServiceMode::Deploy, layout: layout.clone() };
         let head = Head {
             commit: "new".to_owned(),
             tree: "new".to_owned(),
             services: [("shop".to_owned(), shop)].into(),
-            unchanged: footprints.clone().into(),
+            unchanged: input_sets.clone().into(),
             ..Head::default()
         };
         let compared = Compared {
             tree: "old".to_owned(),
-            basis: Some(Basis { layout, footprints: footprints.into() }),
+            basis: Some(Basis { layout, input_sets: input_sets.into() }),
             positions: vec![(web(), Position::Matches)],
             ..Compared::default()
         };

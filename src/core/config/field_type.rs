@@ -73,7 +73,7 @@ pub enum FieldType {
 
 /// The value of a field that is left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Preset {
+pub enum DefaultValue {
     /// It must not be left out.
     Required,
     /// There is no value.
@@ -168,7 +168,7 @@ impl FieldType {
     }
 
     /// A default as JSON.
-    pub fn preset_json(&self, text: &str) -> Json {
+    pub fn default_json(&self, text: &str) -> Json {
         match self {
             Self::Bool
             | Self::Count(..)

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use self::CommitMay::{Set, Tighten};
 
-use super::field_type::{FieldType, Preset};
+use super::field_type::{DefaultValue, FieldType};
 use crate::config::value::{choice, warning};
 
 /// What `x-renew` in a compose file may do with a field.
@@ -27,7 +27,7 @@ pub struct ConfigField {
     /// Its type.
     pub kind: FieldType,
     /// Its value when it is left out.
-    pub preset: Preset,
+    pub default_value: DefaultValue,
     /// Its description, in one line.
     pub doc: &'static str,
     /// True if `per_service` may override it for one compose service.
@@ -49,7 +49,7 @@ impl ConfigField {
 pub(super) static APPROVED: ConfigField = field(
     "services[].approved",
     FieldType::List(&FieldType::Text),
-    Preset::Nothing,
+    DefaultValue::Nothing,
     "the IDs of waiting changes that this commit approves",
 )
 .commit_may(Set);
@@ -58,7 +58,7 @@ pub(super) static APPROVED: ConfigField = field(
 pub(super) static ACCEPTED: ConfigField = field(
     "services[].accepted",
     FieldType::List(&FieldType::Text),
-    Preset::Nothing,
+    DefaultValue::Nothing,
     "the IDs of refused changes that this commit accepts; has no effect under `contained`",
 )
 .commit_may(Set);
@@ -67,7 +67,7 @@ pub(super) static ACCEPTED: ConfigField = field(
 pub(super) static SITES: ConfigField = field(
     "services[].sites",
     FieldType::List(&FieldType::Text),
-    Preset::Described("those in the labels for a proxy"),
+    DefaultValue::Described("those in the labels for a proxy"),
     "the addresses that `verify.sites` asks at this host's proxy, such as `https://shop.example.org/health`",
 )
 .commit_may(Set);
@@ -76,7 +76,7 @@ pub(super) static SITES: ConfigField = field(
 pub(super) static GIT_WINS: ConfigField = field(
     "services[].git_wins",
     FieldType::List(&FieldType::Text),
-    Preset::Nothing,
+    DefaultValue::Nothing,
     "tracked files that a container writes, and that are configuration and no data: a commit replaces them without a consent, and a rollback brings the host's content back",
 )
 .commit_may(Set);
@@ -85,7 +85,7 @@ pub(super) static GIT_WINS: ConfigField = field(
 pub(super) static OUTDATED_EXCLUDE: ConfigField = field(
     "services[].outdated.exclude",
     FieldType::List(&FieldType::Text),
-    Preset::Nothing,
+    DefaultValue::Nothing,
     "compose services that `renew outdated` and its notice leave out",
 )
 .commit_may(Set);
@@ -93,15 +93,22 @@ pub(super) static OUTDATED_EXCLUDE: ConfigField = field(
 const fn field(
     path: &'static str,
     kind: FieldType,
-    preset: Preset,
+    default_value: DefaultValue,
     doc: &'static str,
 ) -> ConfigField {
-    ConfigField { path, kind, preset, doc, overridable: false, commit_may: CommitMay::NotSet }
+    ConfigField {
+        path,
+        kind,
+        default_value,
+        doc,
+        overridable: false,
+        commit_may: CommitMay::NotSet,
+    }
 }
 
-use Preset::{Described, Is, Nothing, Required};
+use DefaultValue::{Described, Is, Nothing, Required};
 
-const NONE_YET: Preset = Is("[]");
+const NONE_YET: DefaultValue = Is("[]");
 
 /// Every field: the table, and a field under `per_service` for each overridable row.
 pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(|| {

@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_state_directory_is_found_in_broken_text() {
-        let in_force = |path: &&str| match path.strip_suffix("/.renew") {
+        let in_use = |path: &&str| match path.strip_suffix("/.renew") {
             Some(tree) => StatePlace::of(Path::new(tree)).current(),
             None => PathBuf::from(path),
         };
@@ -177,7 +177,7 @@ mod tests {
             ("{\"state_dir\": 5, \"x\": \"dir\"", vec!["/srv/app/.renew"]),
         ] {
             let found = likely_state_dirs(text.as_bytes(), Path::new("/srv/app/renew.json"));
-            let expected: Vec<PathBuf> = expected.iter().map(in_force).collect();
+            let expected: Vec<PathBuf> = expected.iter().map(in_use).collect();
             assert_eq!(found, expected, "{text}");
         }
     }

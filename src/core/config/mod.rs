@@ -269,8 +269,8 @@ fn read_document(
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
     let config = Config {
         instance: host::read_instance(&mut reader, &absolute),
-        heal_on_events: reader.flag_or_preset("heal_on_events"),
-        run_on_start: reader.flag_or_preset("run_on_start"),
+        heal_on_events: reader.flag_or_default("heal_on_events"),
+        run_on_start: reader.flag_or_default("run_on_start"),
         log_format: reader.text("log_format", LogFormat::parse),
         workers: workers.unwrap_or(n_services.unwrap_or(usize::MAX).clamp(1, 4)),
         docker: host::read_docker(&mut reader, &dir),

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::time::Duration;
 
-use super::field_type::{FieldType, Preset};
+use super::field_type::{DefaultValue, FieldType};
 use super::json::{Node, Value};
 use super::unknown_keys::join;
 use crate::config::diagnostic::Sink;
@@ -125,8 +125,8 @@ impl<'a, 's> Reader<'a, 's> {
         key: &str,
         parse: impl Fn(&str) -> Result<T, ValueError>,
     ) -> T {
-        let preset = self.preset(key);
-        self.optional(key, &parse).or_else(|| parse(preset).ok()).unwrap_or_default()
+        let default_value = self.default_value(key);
+        self.optional(key, &parse).or_else(|| parse(default_value).ok()).unwrap_or_default()
     }
 
     /// A duration with its bounds and default in the table.
@@ -146,12 +146,12 @@ impl<'a, 's> Reader<'a, 's> {
 
     /// A size in bytes: text with a unit, or a plain number.
     pub fn size(&mut self, key: &str) -> u64 {
-        let preset = self.preset(key);
+        let default_value = self.default_value(key);
         let bytes = self.find(key).and_then(|found| match &found.node.value {
             Value::Number(number) => number::whole(number).or_else(|| self.mismatch(key, &found)),
             _ => self.parse(key, &found, size::parse),
         });
-        bytes.or_else(|| size::parse(preset).ok()).unwrap_or_default()
+        bytes.or_else(|| size::parse(default_value).ok()).unwrap_or_default()
     }
 
     /// `true` or `false`, if the key is present.
@@ -166,9 +166,9 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     /// `true` or `false` with its default in the table.
-    pub fn flag_or_preset(&mut self, key: &str) -> bool {
-        let preset = self.preset(key) == "true";
-        self.flag(key).unwrap_or(preset)
+    pub fn flag_or_default(&mut self, key: &str) -> bool {
+        let default_value = self.default_value(key) == "true";
+        self.flag(key).unwrap_or(default_value)
     }
 
     /// A whole number within the bounds of the table, if the key is present.
@@ -193,9 +193,9 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     /// A whole number with its default in the table.
-    pub fn count_or_preset(&mut self, key: &str) -> u64 {
-        let preset = self.preset(key).parse().unwrap_or_default();
-        self.count(key).unwrap_or(preset)
+    pub fn count_or_default(&mut self, key: &str) -> u64 {
+        let default_value = self.default_value(key).parse().unwrap_or_default();
+        self.count(key).unwrap_or(default_value)
     }
 
     /// A list of texts, if the key is present. Items that do not parse are reported and left out.
@@ -323,10 +323,10 @@ impl<'a, 's> Reader<'a, 's> {
     }
 
     /// The default of a field as the table writes it; empty if there is none.
-    pub fn preset(&self, key: &str) -> &'static str {
+    pub fn default_value(&self, key: &str) -> &'static str {
         let path = format!("{}{key}", self.field_table_prefix);
-        match fields::find(&path).map(|field| field.preset) {
-            Some(Preset::Is(text)) => text,
+        match fields::find(&path).map(|field| field.default_value) {
+            Some(DefaultValue::Is(text)) => text,
             _ => "",
         }
     }

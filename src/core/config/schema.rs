@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::field_type::Preset;
+use super::field_type::DefaultValue;
 use super::stack_settings;
 use super::unknown_keys::{self, Shape};
 
@@ -56,14 +56,14 @@ fn value_schema(shape: &Shape) -> Json {
             map.extend(kind);
         }
         map.insert("description".to_owned(), json!(field.doc));
-        if let Preset::Is(text) = field.preset {
-            map.insert("default".to_owned(), field.kind.preset_json(text));
+        if let DefaultValue::Is(text) = field.default_value {
+            map.insert("default".to_owned(), field.kind.default_json(text));
         }
         if field.path == "services" {
             map.insert("minItems".to_owned(), json!(1));
         }
     }
-    if shape.field.is_none_or(|field| field.preset != Preset::Required) {
+    if shape.field.is_none_or(|field| field.default_value != DefaultValue::Required) {
         allow_null(&mut schema["type"]);
     }
     schema

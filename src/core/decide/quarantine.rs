@@ -91,8 +91,10 @@ impl ServiceTarget {
             return build.image_id.is_some() && build.image_id == self.image_id;
         }
         let same_reference = self.image.is_empty() || self.image == declared.image;
-        let same_digest =
-            image.meant.as_ref().map_or(same_reference, |digest| self.digests.contains(digest));
+        let same_digest = image
+            .announced_digest
+            .as_ref()
+            .map_or(same_reference, |digest| self.digests.contains(digest));
         match (&self.image_id, &image.local_id, &image.registry) {
             (None, _, _) => same_reference,
             (Some(_), None, _) | (Some(_), Some(_), Registry::Newer) => same_digest,

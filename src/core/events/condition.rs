@@ -18,7 +18,7 @@ use renew_base::secrets::hide;
 
 /// A problem or a pending change, as one run found it. Free of secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lasting {
+pub struct LastingProblem {
     /// The event that announces it.
     pub name: EventName,
     /// Its stable key.
@@ -37,7 +37,7 @@ pub struct Lasting {
     pub findings: Option<Findings>,
 }
 
-/// A [`Lasting`] compared with what was reported before.
+/// A [`LastingProblem`] compared with what was reported before.
 pub(super) struct Comparison<'a> {
     /// True if the error of the run is no news.
     pub is_error_known: bool,
@@ -54,11 +54,11 @@ impl Comparison<'_> {
     }
 }
 
-impl Lasting {
+impl LastingProblem {
     /// Describes a state that is no [`Problem`].
-    pub fn new(name: EventName, reason: &str, message: &str, resolution: &str) -> Lasting {
+    pub fn new(name: EventName, reason: &str, message: &str, resolution: &str) -> LastingProblem {
         let (message, resolution) = (hide(message), hide(resolution));
-        Lasting {
+        LastingProblem {
             name,
             reason: reason.to_owned(),
             message,
@@ -71,7 +71,7 @@ impl Lasting {
     }
 
     /// Describes the problem of a run or pass that had this result.
-    pub fn of(problem: &Problem, result: Outcome) -> Lasting {
+    pub fn of(problem: &Problem, result: Outcome) -> LastingProblem {
         let name = if result == Outcome::RolledBack {
             EventName::RolledBack
         } else if result == Outcome::Quarantined {
@@ -84,7 +84,7 @@ impl Lasting {
             EventName::Failed
         };
         let cause = if problem.trouble == Trouble::Busy { &Cause::Busy } else { &problem.cause };
-        Lasting::new(name, cause.key(), &problem.message, &problem.resolution)
+        LastingProblem::new(name, cause.key(), &problem.message, &problem.resolution)
     }
 
     /// The advice for the compose services of a service that stay unhealthy, whose `names` spaces separate.
@@ -160,12 +160,12 @@ impl Lasting {
     }
 
     /// Adds the new failures beside the error to its words. They come first if the error is known.
-    pub(super) fn with_news(&self, comparison: &Comparison<'_>) -> Lasting {
+    pub(super) fn with_news(&self, comparison: &Comparison<'_>) -> LastingProblem {
         let mut updated = self.clone();
         let Some(first) = comparison.beside.first() else { return updated };
         let news = Vec::from_iter(comparison.beside.iter().map(|it| it.describe())).join("; ");
         if comparison.is_error_known {
-            updated.name = Lasting::of(&first.problem, Outcome::Failed).name;
+            updated.name = LastingProblem::of(&first.problem, Outcome::Failed).name;
             updated.message = format!("{news}; as before: {}", self.message);
             updated.resolution = hide(&first.problem.resolution);
         } else {
@@ -218,10 +218,10 @@ impl Lasting {
 }
 
 /// Describes the first of the `errors` for which a configuration is not used.
-pub(super) fn rejection(errors: &[Problem]) -> Option<Lasting> {
+pub(super) fn rejection(errors: &[Problem]) -> Option<LastingProblem> {
     let name = EventName::ConfigRejected;
     let advice = "the last good configuration stays in use; `renew validate` lists all errors";
-    Some(Lasting::new(name, name.name(), &without_values(&errors.first()?.message), advice))
+    Some(LastingProblem::new(name, name.name(), &without_values(&errors.first()?.message), advice))
 }
 
 /// Removes the values that an error of the configuration quotes: one may be a misplaced token.
@@ -236,12 +236,12 @@ fn without_values(error: &str) -> String {
 mod tests {
     use chrono::DateTime;
 
-    use super::{EventName, Findings, KnownFaults, Lasting, Outcome};
+    use super::{EventName, Findings, KnownFaults, LastingProblem, Outcome};
 
-    fn exited(names: &[&str]) -> Lasting {
+    fn exited(names: &[&str]) -> LastingProblem {
         let findings = Findings::exited(names);
-        let error = Lasting::of(&findings.all[0].problem, Outcome::Failed);
-        Lasting { findings: Some(findings), ..error }
+        let error = LastingProblem::of(&findings.all[0].problem, Outcome::Failed);
+        LastingProblem { findings: Some(findings), ..error }
     }
 
     #[test]
@@ -273,7 +273,7 @@ mod tests {
 
     #[test]
     fn a_failed_rollback_is_news_even_if_it_quotes_the_known_problem() {
-        let lasting = |reason, message| Lasting::new(EventName::Failed, reason, message, "");
+        let lasting = |reason, message| LastingProblem::new(EventName::Failed, reason, message, "");
         let known = lasting("exited", "web exited").reported(DateTime::UNIX_EPOCH);
         let worse = lasting("rollback_failed", "db exited; the rollback failed too: web exited");
         assert!(!worse.continues(&known));

@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use super::condition::Lasting;
+use super::condition::LastingProblem;
 use super::line::EventName;
 use crate::config::Config;
 use crate::state::events::event_summary::{Concern, OpenProblem};
@@ -21,7 +21,7 @@ const MARGIN_BYTES_MIN: u64 = 4 << 20;
 pub struct Disk {
     pub concern: Concern,
     /// `None` if it has room.
-    pub shortage: Option<Lasting>,
+    pub shortage: Option<LastingProblem>,
     pub is_full: bool,
     pub has_images: bool,
 }
@@ -68,7 +68,7 @@ fn is_own_root(folder: &Path) -> bool {
     folder == Path::new("/") && container::is_inside()
 }
 
-fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> Lasting {
+fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> LastingProblem {
     let state = if is_full(folder) {
         "is full".to_owned()
     } else if free < floor {
@@ -89,5 +89,5 @@ fn describe(folder: &Path, free: u64, floor: u64, has_images: bool) -> Lasting {
     } else {
         ""
     };
-    Lasting::new(EventName::DiskLow, Cause::DiskLow.key(), &message, &(advice + hint))
+    LastingProblem::new(EventName::DiskLow, Cause::DiskLow.key(), &message, &(advice + hint))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Utc};
 
-use super::condition::Lasting;
+use super::condition::LastingProblem;
 use super::line::EventName;
 use super::title::{Deed, Serving};
 use crate::decide::outcome::Outcome;
@@ -111,7 +111,7 @@ pub struct RunEvent<'a> {
     /// The target commit; empty if the run did not get that far.
     pub commit: &'a str,
     /// The problem that the service has now.
-    pub problem: Option<Lasting>,
+    pub problem: Option<LastingProblem>,
     /// The images whose tags cannot be checked; `None` if the run did not try.
     pub unchecked: Option<&'a [UncheckedImage]>,
     /// The actions of the run, if it had any.
@@ -186,7 +186,7 @@ pub enum Remedy {
 impl<'a> RunEvent<'a> {
     /// A run that `problem` ended before it did anything.
     pub fn stopped(service: &'a str, result: Outcome, problem: &Problem) -> RunEvent<'a> {
-        let problem = Some(Lasting::of(problem, result));
+        let problem = Some(LastingProblem::of(problem, result));
         RunEvent {
             service,
             result,

@@ -17,7 +17,7 @@ mod title;
 mod transitions;
 
 pub use crate::state::events::event_summary::{Concern, OpenProblem, ServiceTotals};
-pub use condition::Lasting;
+pub use condition::LastingProblem;
 pub use disks::disks;
 pub use event::{Aside, PAUSE, Remedy};
 pub use event::{Event, RunDetails, RunEvent};

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use chrono::{DateTime, Utc};
 
-use super::condition::Lasting;
+use super::condition::LastingProblem;
 use super::disks::disks;
 use super::event::{Event, PAUSE};
 use super::history::{HistoryUpdate, store_pass};
@@ -66,7 +66,7 @@ pub fn publish_stops(
     config: &Config,
     now: DateTime<Utc>,
     service: &str,
-    overdue: Option<&Lasting>,
+    overdue: Option<&LastingProblem>,
 ) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
     distribute(&StateDir::at(&config.state_dir), at, &|news| news.stops(service, overdue));

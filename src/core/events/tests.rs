@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 
-use super::{Event, EventLine, Findings, Lasting, RunEvent, publish, read_after, totals};
+use super::{Event, EventLine, Findings, LastingProblem, RunEvent, publish, read_after, totals};
 use crate::config::{self, Config};
 use crate::decide::outcome::Outcome;
 use crate::state::StateDir;
@@ -88,8 +88,8 @@ fn a_problem_gets_a_line_when_it_begins_changes_or_ends() {
         (Outcome::Deferred, None, "recovered deferred"),
         (Outcome::Deferred, None, ""),
     ] {
-        let problem =
-            error.map(|(cause, text)| Lasting::of(&Problem::engine(cause, text, ""), result));
+        let problem = error
+            .map(|(cause, text)| LastingProblem::of(&Problem::engine(cause, text, ""), result));
         let run = RunEvent { result, problem, ..SETTLED };
         let before = stamps();
         assert_eq!(host.publish(Event::Run(&run)), expected, "{run:?}");
@@ -126,8 +126,8 @@ fn a_second_failure_gets_one_line_and_the_end_of_one_gets_none() {
         (&["web"], None),
     ] {
         let findings = Findings::exited(failing);
-        let error = Lasting::of(&findings.all[0].problem, Outcome::Failed);
-        let problem = Some(Lasting { findings: Some(findings), ..error });
+        let error = LastingProblem::of(&findings.all[0].problem, Outcome::Failed);
+        let problem = Some(LastingProblem { findings: Some(findings), ..error });
         let run = RunEvent { result: Outcome::Failed, problem, ..SETTLED };
         let is_told = !host.publish(Event::Run(&run)).is_empty();
         let last = read_after(&host.state, None, 1).unwrap().remove(0);

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::condition::{Lasting, rejection};
+use super::condition::{LastingProblem, rejection};
 use super::event::{Event, RunEvent};
 use super::line::{Audience, EventLine, EventName};
 use super::title::{self, Deed, Ending};
@@ -116,7 +116,7 @@ impl<'a> News<'a> {
                 line.title = Some("could not be rolled back".to_owned());
             }
             Event::Component { name, problem } => {
-                let found = problem.map(|problem| Lasting::of(problem, Outcome::Failed));
+                let found = problem.map(|problem| LastingProblem::of(problem, Outcome::Failed));
                 self.set(Concern::Component(name.to_owned()), found.as_ref());
             }
             Event::Delivery { receiver, failure } => self.delivery(receiver, failure),
@@ -144,8 +144,12 @@ impl<'a> News<'a> {
             let message =
                 format!("change {} needs approval: {}", request.id, request.changes.join("; "));
             let advice = request.advice(run.service);
-            let asked =
-                Lasting::new(EventName::Deferred, Cause::NeedsApproval.key(), &message, &advice);
+            let asked = LastingProblem::new(
+                EventName::Deferred,
+                Cause::NeedsApproval.key(),
+                &message,
+                &advice,
+            );
             // Its words get better once the image is pulled, and it is still one request.
             let is_known = self.open.iter().any(|it| {
                 it.concern.service() == Some(run.service)
@@ -154,7 +158,7 @@ impl<'a> News<'a> {
             if !is_known {
                 self.set(
                     Concern::Pending(run.service.to_owned()),
-                    Some(&Lasting { request_id: Some(request.id.clone()), ..asked }),
+                    Some(&LastingProblem { request_id: Some(request.id.clone()), ..asked }),
                 );
             }
         } else if run.problem.is_none() && !undecided {
@@ -251,7 +255,7 @@ impl<'a> News<'a> {
         let message = format!("notify[{receiver}]: {why}");
         self.add(name, None, &message);
         let since = known.map_or(self.at.now, |known| known.problem.since);
-        let problem = Lasting::new(name, name.name(), &message, "").reported(since);
+        let problem = LastingProblem::new(name, name.name(), &message, "").reported(since);
         self.keep_open(concern, Vec::new(), problem, &self.line(name, None, &message));
     }
 
@@ -284,7 +288,7 @@ impl<'a> News<'a> {
         for (index, problem) in problems.iter().enumerate() {
             // Two messages under one concern would replace each other in every pass.
             if !problems[..index].iter().any(|earlier| earlier.cause == problem.cause) {
-                let found = Lasting::of(problem, Outcome::Failed);
+                let found = LastingProblem::of(problem, Outcome::Failed);
                 self.set(Concern::Pass(found.reason.clone()), Some(&found));
             }
         }
@@ -295,7 +299,8 @@ impl<'a> News<'a> {
             Some(_) => {
                 let message =
                     "this host has not been able to follow the repository for over an hour";
-                let stale = Lasting::new(EventName::Stale, "stale", message, "see `renew status`");
+                let stale =
+                    LastingProblem::new(EventName::Stale, "stale", message, "see `renew status`");
                 self.set(Concern::Stale, Some(&stale));
             }
         }
@@ -320,7 +325,7 @@ impl<'a> News<'a> {
 
     /// Repeats a quiet problem in a line for people.
     fn still_unreachable(&mut self, problem: &Problem) {
-        let found = Lasting::of(problem, Outcome::Failed);
+        let found = LastingProblem::of(problem, Outcome::Failed);
         let mut line = self.line(found.name, None, &found.message);
         let Some(open) = self.open.iter_mut().find(|open| open.quiet) else { return };
         open.quiet = false;
@@ -330,7 +335,7 @@ impl<'a> News<'a> {
     }
 
     /// Takes note of the present state of a concern.
-    fn set(&mut self, concern: Concern, found: Option<&Lasting>) {
+    fn set(&mut self, concern: Concern, found: Option<&LastingProblem>) {
         let Some(found) = found else { return self.close(&concern, Ending::Recovered) };
         if found.is_inconclusive() {
             return;
@@ -471,16 +476,17 @@ fn polish(line: &mut EventLine) {
 /// Returns true if the run did nothing because the engine is unusable. All services share that
 /// problem, and it says nothing about their own.
 fn lacks_engine(run: &RunEvent<'_>) -> bool {
-    run.change.is_none() && run.problem.as_ref().is_some_and(Lasting::is_of_engine)
+    run.change.is_none() && run.problem.as_ref().is_some_and(LastingProblem::is_of_engine)
 }
 
 /// Describes tags that have gone unchecked for long, as after the expiry of a registry's token.
-fn stale_tags(unchecked: &[UncheckedImage], now: DateTime<Utc>) -> Option<Lasting> {
+fn stale_tags(unchecked: &[UncheckedImage], now: DateTime<Utc>) -> Option<LastingProblem> {
     let oldest = unchecked.iter().min_by_key(|image| image.since)?;
     let message = format!("{} has not been checked for updates for over an hour", oldest.image);
     let advice = format!("{}; `renew status` shows the error", oldest.resolution);
-    (now - oldest.since >= STALE_AFTER)
-        .then(|| Lasting::new(EventName::Stale, Cause::ImageUnknown.key(), &message, &advice))
+    (now - oldest.since >= STALE_AFTER).then(|| {
+        LastingProblem::new(EventName::Stale, Cause::ImageUnknown.key(), &message, &advice)
+    })
 }
 
 fn blocks_repository(open: &OpenProblem) -> bool {

@@ -2,7 +2,7 @@
 //! cache costs one resolve.
 
 pub mod folder_files;
-pub mod footprint;
+pub mod input_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::images::builds::Recipe;
 use super::record::settings::SettingsPlaces;
-use footprint::Footprint;
+use input_set::InputSet;
 use renew_base::sys::disk::fs::Stamp;
 
 /// Age at which a cached model expires.
@@ -25,8 +25,8 @@ pub struct Resolved {
     /// SHA-256 of everything known beforehand: files, flags, environment, compose itself.
     pub key: String,
     /// The part of the commit that it depends on.
-    #[serde(default)]
-    pub footprint: Footprint,
+    #[serde(rename = "footprint", default)]
+    pub input_set: InputSet,
     /// The identity of the stack in the configuration.
     #[serde(default)]
     pub spec: String,
@@ -111,11 +111,11 @@ pub struct Resolved {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub decrypted: BTreeSet<String>,
     /// The files of sops in the repository that each compose service gets as ciphertext.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub sealed: BTreeMap<String, SealedFiles>,
+    #[serde(rename = "sealed", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub encrypted_files: BTreeMap<String, EncryptedFiles>,
     /// The place of the plain text of each such file that containers get decrypted.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub opened: BTreeMap<String, PathBuf>,
+    #[serde(rename = "opened", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub plain_places: BTreeMap<String, PathBuf>,
     /// SHA-256 of the settings for decrypting that it was made with; empty if there were none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub decryption: String,
@@ -126,7 +126,7 @@ pub struct Resolved {
 
 /// The files of sops that one compose service gets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SealedFiles {
+pub struct EncryptedFiles {
     /// Those that its containers get, under `secrets`, `configs` or `volumes`.
     pub secrets: BTreeSet<String>,
     /// Those that its build gets.
@@ -169,7 +169,7 @@ impl Resolved {
         self.key == key
             && age >= TimeDelta::zero()
             && age < TimeDelta::hours(AGE_HOURS_MAX)
-            && self.opened.values().all(|path| path.is_file())
+            && self.plain_places.values().all(|path| path.is_file())
             && self.untracked.iter().all(|(path, stamp)| Stamp::of(path) == *stamp)
     }
 }

@@ -95,8 +95,8 @@ pub struct LastPull {
     /// The id of the local image after the pull.
     pub id: String,
     /// The digest that the registry announced and did not deliver.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub withheld: Option<String>,
+    #[serde(rename = "withheld", default, skip_serializing_if = "Option::is_none")]
+    pub undelivered: Option<String>,
     /// Number of consecutive pulls that did not deliver it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub times: u32,
@@ -118,7 +118,7 @@ impl Images {
 
     /// Returns true during the back-off after the registry announced one digest and delivered
     /// another image, as a lagging cache does.
-    pub fn is_withheld(
+    pub fn is_undelivered(
         &self,
         image: &str,
         announced_digest: &str,
@@ -126,7 +126,7 @@ impl Images {
         now: DateTime<Utc>,
     ) -> bool {
         self.fetched.get(image).is_some_and(|last| {
-            let same = last.id == local_id && last.withheld.as_deref() == Some(announced_digest);
+            let same = last.id == local_id && last.undelivered.as_deref() == Some(announced_digest);
             same && !last.is_past(STALE.after(last.times), now)
         })
     }
@@ -142,10 +142,11 @@ impl Images {
         let last = self
             .fetched
             .get(image)
-            .filter(|last| last.id == id && last.withheld == undelivered_digest);
+            .filter(|last| last.id == id && last.undelivered == undelivered_digest);
         let before = last.map_or(0, |last| last.times);
         let times = undelivered_digest.as_ref().map_or(0, |_| before.saturating_add(1));
-        let fetched = LastPull { at: now, id: id.to_owned(), withheld: undelivered_digest, times };
+        let fetched =
+            LastPull { at: now, id: id.to_owned(), undelivered: undelivered_digest, times };
         self.fetched.insert(image.to_owned(), fetched);
     }
 
@@ -268,19 +269,19 @@ mod tests {
     fn an_undelivered_image_is_retried_after_a_delay_or_for_a_new_digest() {
         let at = |minutes| DateTime::UNIX_EPOCH + TimeDelta::minutes(minutes);
         let mut images = Images::default();
-        let withheld = |images: &Images, announced, local_id, now| {
-            images.is_withheld("w:1", announced, local_id, at(now))
+        let undelivered = |images: &Images, announced, local_id, now| {
+            images.is_undelivered("w:1", announced, local_id, at(now))
         };
-        assert!(!withheld(&images, "w@2", "i1", 0));
+        assert!(!undelivered(&images, "w@2", "i1", 0));
         images.record_pull("w:1", "i1", Some("w@2".to_owned()), at(0));
-        assert!(withheld(&images, "w@2", "i1", 0) && withheld(&images, "w@2", "i1", 9));
-        assert!(!withheld(&images, "w@3", "i1", 1), "the tag has moved on");
-        assert!(!withheld(&images, "w@2", "i2", 1), "somebody has pulled");
-        assert!(!withheld(&images, "w@2", "i1", 10) && !withheld(&images, "w@2", "i1", -1));
+        assert!(undelivered(&images, "w@2", "i1", 0) && undelivered(&images, "w@2", "i1", 9));
+        assert!(!undelivered(&images, "w@3", "i1", 1), "the tag has moved on");
+        assert!(!undelivered(&images, "w@2", "i2", 1), "somebody has pulled");
+        assert!(!undelivered(&images, "w@2", "i1", 10) && !undelivered(&images, "w@2", "i1", -1));
         images.record_pull("w:1", "i1", Some("w@2".to_owned()), at(10));
-        assert!(withheld(&images, "w@2", "i1", 29) && !withheld(&images, "w@2", "i1", 30));
+        assert!(undelivered(&images, "w@2", "i1", 29) && !undelivered(&images, "w@2", "i1", 30));
         images.record_pull("w:1", "i2", None, at(30));
-        assert!(!withheld(&images, "w@2", "i2", 30), "it came");
+        assert!(!undelivered(&images, "w@2", "i2", 30), "it came");
         let day = Duration::from_secs(24 * 3600);
         assert!(!images.is_due("w:1", day, at(31)) && images.is_due("w:1", day, at(30 + 24 * 60)));
         assert!(images.is_due("other:1", day, at(31)), "nobody knows when it was");

@@ -21,7 +21,7 @@ pub mod snapshots;
 mod storage;
 mod stored;
 
-pub use cache::footprint::Footprint;
+pub use cache::input_set::InputSet;
 pub use cache::{Resolved, UnsetVariable};
 pub use history::History;
 pub use images::Images;

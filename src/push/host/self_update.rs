@@ -50,7 +50,7 @@ fn place(host: &PushHost, operator: &Operator) -> Result<(u16, UpdateAnswer), Pr
         return Ok((202, UpdateAnswer { version: trial.binary.version }));
     }
     let Some(version) = updater.find_newer()? else {
-        return Ok((200, UpdateAnswer { version: Updater::in_force(&slots) }));
+        return Ok((200, UpdateAnswer { version: Updater::in_use(&slots) }));
     };
     Updater::check_allowed(&slots, &version)?;
     updater.dir.change(|slots| slots.search.ordered = Some(version.clone()))?;

@@ -16,7 +16,7 @@ use crate::preflight::changed_networks::{
 };
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::NetworkInspected;
-use renew_core::decide::plan::{Action, Danger, Desired, DesiredStack, changed_topology};
+use renew_core::decide::plan::{Action, Desired, DesiredStack, Refusal, changed_topology};
 use renew_core::decide::waves::waves;
 use renew_core::state::Record;
 use renew_stacks::model::{Model, edit};
@@ -99,7 +99,7 @@ impl Apply<'_> {
     ///
     /// It does not if an unverified change has brought the new definition already. Only the
     /// observed record shows that, since it counts unverified changes as deployed.
-    fn awaits_acceptance(&self, desired: &DesiredStack, refusal: &Danger) -> bool {
+    fn awaits_acceptance(&self, desired: &DesiredStack, refusal: &Refusal) -> bool {
         let observed_record = &self.observation.record;
         let still_changed = find_changed(desired, observed_record);
         still_changed.iter().any(|(other, _)| other.topology == refusal.topology)

@@ -66,7 +66,7 @@ impl PullJob {
                 && fact.registry == Registry::Newer
                 && fact.local_id.is_some()
         };
-        let aged_digest = observed.filter(has_aged).and_then(|fact| fact.meant.clone());
+        let aged_digest = observed.filter(has_aged).and_then(|fact| fact.announced_digest.clone());
         PullJob { platform: policy.platform.clone(), aged_digest, ..PullJob::plain(reference) }
     }
 

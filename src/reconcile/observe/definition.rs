@@ -27,7 +27,7 @@ use renew_clients::docker::compose::{Scope, TempFile};
 use renew_clients::docker::engine::{Container, Shown};
 use renew_core::decide::plan::{Definition, Join, Shared};
 use renew_core::state::{Record, ServiceRecord};
-use renew_stacks::model::storage::{given_files, opened};
+use renew_stacks::model::storage::{decrypted, given_files};
 use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{edit, likeness, variables};
 use renew_stacks::stack::{Stack, Stacks, declared};
@@ -62,7 +62,9 @@ pub fn definition_of(
     // The id is not on record. Ask compose if the hash is not on record either, or if the container
     // lacks the decrypted files of the recorded definition, whose paths no hash covers.
     let label = container.config_hash.as_deref().unwrap_or_default();
-    if !known.labels.contains(label) || !opened::are_mounted(&known.definition, &container.mounts) {
+    if !known.labels.contains(label)
+        || !decrypted::are_mounted(&known.definition, &container.mounts)
+    {
         return Ok(made_from(cx, stacks, Some(known), container, joins));
     }
     // renew took over a container whose definition it does not know, and this one has the same
@@ -124,7 +126,7 @@ fn compare(
     // First check what no hash covers. The container must mount git's decrypted files, and have the
     // configs and secrets of git or of the release. `release` stays a candidate only if it has
     // those of the release.
-    if !opened::are_mounted(&definition, &container.mounts) {
+    if !decrypted::are_mounted(&definition, &container.mounts) {
         return Ok(Definition::Foreign);
     }
     let has_declared_files = has_files(cx, stacks, &definition, container)?;

@@ -121,8 +121,8 @@ impl ImageScan<'_> {
             // An earlier pull did not deliver this digest, as happens behind a lagging cache. The
             // tag counts as unmoved until the back-off ends.
             if let (Some(local_id), Some(registry_digest), Registry::Newer) =
-                (&fact.local_id, &fact.meant, &fact.registry)
-                && record.images.is_withheld(name, registry_digest, local_id, now)
+                (&fact.local_id, &fact.announced_digest, &fact.registry)
+                && record.images.is_undelivered(name, registry_digest, local_id, now)
             {
                 fact.registry = Registry::Same;
             }
@@ -299,7 +299,7 @@ fn compare_with_registry(
         }
         (Origin::Registry, Ok(_)) => {
             fact.registry = if is_same { Registry::Same } else { Registry::Newer };
-            fact.meant = registry_digest;
+            fact.announced_digest = registry_digest;
         }
     }
 }

@@ -12,7 +12,7 @@ use renew_clients::docker::engine::Container;
 use renew_clients::docker::temporary_name::is_temporary;
 use renew_core::decide::plan::{Definition, ServiceKey};
 use renew_core::state::{Record, ServiceRecord, StateDir};
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 
 /// Returns the record with the goals of the attempts that took effect entered as released, and the
 /// compose services that are therefore unverified.
@@ -56,7 +56,9 @@ pub fn apply_attempts(
                     }
                     _ if attempt.goal.containers.contains(&container.id.0) => true,
                     // The container lacks the decrypted files of the goal.
-                    _ if !opened::are_mounted(&attempt.goal.definition, &container.mounts) => false,
+                    _ if !decrypted::are_mounted(&attempt.goal.definition, &container.mounts) => {
+                        false
+                    }
                     // renew made it: from its own folder, or from the repository in this very run.
                     _ if state.is_model(Path::new(compose_files)) => true,
                     _ if repo_compose_files.contains(compose_files) && attempt.begun_now => true,

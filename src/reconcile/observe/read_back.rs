@@ -21,7 +21,7 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, ContainerFile, EngineError, State};
 use renew_stacks::model::storage::given_files::Supply;
 use renew_stacks::model::storage::mounts::clean;
-use renew_stacks::model::storage::{given_files, opened};
+use renew_stacks::model::storage::{decrypted, given_files};
 use renew_stacks::stack::Stack;
 
 /// The keys of the configs and secrets in which a container is known to differ from a `definition`
@@ -37,10 +37,10 @@ pub fn differences(
 ) -> Result<BTreeSet<String>, Problem> {
     // A mounted file is compared by its path. That works only for a container from renew's working
     // tree, since another checkout has other paths for the same files. Decrypted files are left to
-    // `opened::are_mounted`.
+    // `decrypted::are_mounted`.
     let is_from_here =
         container.working_dir.as_deref().map(Path::new) == Some(&stack.folder(cx.git.top()));
-    let decrypted: BTreeSet<String> = opened::of_definition(definition).into_values().collect();
+    let decrypted: BTreeSet<String> = decrypted::of_definition(definition).into_values().collect();
     let mut keys = BTreeSet::new();
     for (path, file) in given_files::of_definition(definition) {
         let differs = match file.supply {

@@ -16,7 +16,7 @@
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
-use renew_core::decide::plan::{DangerKind, Desired, DesiredStack, Resource, changed_topology};
+use renew_core::decide::plan::{Desired, DesiredStack, RefusalKind, Resource, changed_topology};
 use renew_core::state::Record;
 use renew_stacks::model::Model;
 
@@ -38,13 +38,13 @@ pub fn forget(
     let memory = record.memory();
     for stack in &desired.stacks {
         // Each refusal is about one network or volume whose hash differs from git's.
-        // `danger.topology` is its key in the map, such as `volume data`.
-        for danger in changed_topology(stack, &memory) {
-            let Some(key) = &danger.topology else { continue };
+        // `refusal.topology` is its key in the map, such as `volume data`.
+        for refusal in changed_topology(stack, &memory) {
+            let Some(key) = &refusal.topology else { continue };
             let Some(engine_name) = stack.real_names.get(key) else { continue };
-            let is_over = match danger.kind {
-                DangerKind::Volume => {
-                    record.accepted.contains(&danger.fingerprint)
+            let is_over = match refusal.kind {
+                RefusalKind::Volume => {
+                    record.accepted.contains(&refusal.fingerprint)
                         || !clients.engine()?.has_volume(engine_name)?
                 }
                 // A renamed network may still be in use under its old name.

@@ -1,7 +1,7 @@
 //! `renew accept`: lets the next run make the changes that renew refuses as dangerous, such as one
 //! that would start `db` on an empty volume. Changes no container.
 //!
-//! The command plans the service to find its present refusals (each a `Danger`), and stores their
+//! The command plans the service to find its present refusals, and stores their
 //! fingerprints in the record. So it accepts exactly these, and no other refusal that a later
 //! commit causes.
 
@@ -12,14 +12,14 @@ use crate::context::Context;
 use crate::pass::{PassRequest, with_preview_context};
 use crate::run::resolve_only;
 use crate::run::scope::RunScope;
-use crate::run::targets::consent::unplanned_dangers;
+use crate::run::targets::consent::unplanned_refusals;
 use crate::run::targets::files::written_files;
 use crate::run::targets::networks;
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::{self, hide};
 use renew_clients::connections::Clients;
 use renew_core::config::Service;
-use renew_core::decide::plan::{Danger, DangerKind, ServiceKey, dangers, wanted};
+use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey, refusals, wanted};
 use renew_core::state::repository::commits;
 use renew_core::state::sites::{KnownSite, KnownSites};
 use renew_stacks::stack::containment::not_allowed;
@@ -28,9 +28,9 @@ use renew_stacks::stack::containment::not_allowed;
 #[derive(Debug, Default)]
 pub struct Accepted {
     /// Accepted now.
-    pub now: Vec<Danger>,
+    pub now: Vec<Refusal>,
     /// Accepted before, and waiting for the next run.
-    pub before: Vec<Danger>,
+    pub before: Vec<Refusal>,
     /// The lost sites that were forgotten.
     pub forgotten: Vec<String>,
 }
@@ -39,9 +39,9 @@ impl Accepted {
     /// Masks secrets, so that the refusals can be printed.
     #[must_use]
     pub fn without_secrets(mut self) -> Accepted {
-        for danger in self.now.iter_mut().chain(&mut self.before) {
-            danger.description = hide(&danger.description);
-            danger.way_out = hide(&danger.way_out);
+        for refusal in self.now.iter_mut().chain(&mut self.before) {
+            refusal.description = hide(&refusal.description);
+            refusal.way_out = hide(&refusal.way_out);
         }
         self
     }
@@ -64,7 +64,7 @@ pub fn accept(
             cx.worktree.choice.refused.as_ref().filter(|it| it.cause == Cause::BranchMovedBack)
         {
             commits::forget_restore(&cx.state)?;
-            return Ok(Accepted { now: vec![branch_danger(refused)], ..Accepted::default() });
+            return Ok(Accepted { now: vec![branch_refusal(refused)], ..Accepted::default() });
         }
         for problem in cx.report(fetch_error).problems {
             // It is safe to go on without the newest commit. The next run either has the same older
@@ -78,11 +78,11 @@ pub fn accept(
 }
 
 /// The refusal of a branch that has moved back. It concerns all services.
-fn branch_danger(refused: &Problem) -> Danger {
+fn branch_refusal(refused: &Problem) -> Refusal {
     let (project, services, topology, fingerprint) = Default::default();
     let (description, way_out) = (refused.message.clone(), refused.resolution.clone());
-    Danger {
-        kind: DangerKind::BranchMovedBack,
+    Refusal {
+        kind: RefusalKind::BranchMovedBack,
         project,
         services,
         topology,
@@ -112,8 +112,8 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     // What could be refused includes overwriting a tracked file which a container has written.
     let memory = target.stacks.memory(&observation.record);
     let wanted_changes = wanted(&target.desired, &memory, &observation.observed);
-    let mut refusals = dangers(&target.desired, &memory, &observation.observed);
-    refusals.extend(unplanned_dangers(scope, &target));
+    let mut refusals = refusals(&target.desired, &memory, &observation.observed);
+    refusals.extend(unplanned_refusals(scope, &target));
     refusals.extend(written_files::of_order(scope, &target, &record)?);
     // A rollback may have left a change of a network undone, which the record does not show.
     let left = wanted_changes
@@ -123,34 +123,35 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     // Only a refusal that stands in the way of one of these changes is accepted, with three
     // exceptions. The first two are a project that belongs to another directory, and a written
     // file.
-    let applies = |danger: &Danger| match danger.kind {
-        DangerKind::ProjectMismatch | DangerKind::WrittenFile => true,
+    let applies = |refusal: &Refusal| match refusal.kind {
+        RefusalKind::ProjectMismatch | RefusalKind::WrittenFile => true,
         // Only a container that is to be deleted has been searched.
-        DangerKind::DataInContainer => true,
+        RefusalKind::DataInContainer => true,
         // A mount that exposes the repository can be accepted before any change is refused for it.
-        DangerKind::ExposesRepository if !memory.accepted.contains(&danger.fingerprint) => true,
+        RefusalKind::ExposesRepository if !memory.accepted.contains(&refusal.fingerprint) => true,
         _ => {
-            left_networks.contains(danger)
-                || wanted_changes.iter().any(|it| danger.is_caused_by(it))
+            left_networks.contains(refusal)
+                || wanted_changes.iter().any(|it| refusal.is_caused_by(it))
         }
     };
     // `MadeOtherwise` marks a container from a definition that is not in git. If it needs no
     // change, accepting recreates it, so that happens only if the operator has nothing else to
     // accept.
-    let is_adopted = |danger: &Danger| {
-        danger.kind == DangerKind::ProjectMismatch && record.accepted.contains(&danger.fingerprint)
+    let is_adopted = |refusal: &Refusal| {
+        refusal.kind == RefusalKind::ProjectMismatch
+            && record.accepted.contains(&refusal.fingerprint)
     };
-    let nothing_applies = !refusals.iter().any(|danger| applies(danger) && !is_adopted(danger));
-    refusals.retain(|danger| {
-        applies(danger) || nothing_applies && danger.kind == DangerKind::MadeOtherwise
+    let nothing_applies = !refusals.iter().any(|refusal| applies(refusal) && !is_adopted(refusal));
+    refusals.retain(|refusal| {
+        applies(refusal) || nothing_applies && refusal.kind == RefusalKind::MadeOtherwise
     });
-    refusals.iter_mut().for_each(|danger| target.add_facts_to(&mut danger.description));
+    refusals.iter_mut().for_each(|refusal| target.add_facts_to(&mut refusal.description));
     // Privileges that the configuration forbids cannot be accepted. They are an error if there is
     // nothing else, and otherwise a warning.
-    let (forbidden, refusals): (Vec<Danger>, Vec<Danger>) =
-        refusals.into_iter().partition(|danger| danger.kind == DangerKind::NotAllowed);
-    let keys = forbidden.iter().flat_map(|danger| {
-        danger.services.iter().map(move |name| ServiceKey::new(&danger.project, name))
+    let (forbidden, refusals): (Vec<Refusal>, Vec<Refusal>) =
+        refusals.into_iter().partition(|refusal| refusal.kind == RefusalKind::NotAllowed);
+    let keys = forbidden.iter().flat_map(|refusal| {
+        refusal.services.iter().map(move |name| ServiceKey::new(&refusal.project, name))
     });
     match not_allowed(&target.desired, keys) {
         Some(problem) if refusals.is_empty() => return Err(problem),
@@ -160,9 +161,9 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
         log::warn!("this cannot be accepted: {problem}");
     }
-    let (before, now): (Vec<Danger>, Vec<Danger>) =
-        refusals.into_iter().partition(|danger| record.accepted.contains(&danger.fingerprint));
-    record.accepted.extend(now.iter().map(|danger| danger.fingerprint.clone()));
+    let (before, now): (Vec<Refusal>, Vec<Refusal>) =
+        refusals.into_iter().partition(|refusal| record.accepted.contains(&refusal.fingerprint));
+    record.accepted.extend(now.iter().map(|refusal| refusal.fingerprint.clone()));
     let now = [now, spared::release(&target, &observation, &mut record)].concat();
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
     // back anything that is accepted.

@@ -15,7 +15,7 @@ use super::by_hand::{ByHand, scopes};
 use crate::images::second_tags::SecondTags;
 use crate::images::{pulled_tags, retain};
 use crate::pass::removed_services;
-use crate::record::opened_files;
+use crate::record::decrypted_files;
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::SecretScope;
 use renew_base::sys;
@@ -140,7 +140,7 @@ fn forget(
             })?;
         }
     }
-    opened_files::delete(clients, state, Some(lock.service()), record.decrypted_files.clone());
+    decrypted_files::delete(clients, state, Some(lock.service()), record.decrypted_files.clone());
     known_services::forget(state, lock)
 }
 

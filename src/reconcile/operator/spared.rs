@@ -3,13 +3,13 @@
 
 use crate::observe::Observation;
 use crate::run::targets::Target;
-use renew_core::decide::plan::{Danger, DangerKind, ServiceKey, spared_orphans};
+use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey, spared_orphans};
 use renew_core::state::Record;
 use renew_core::state::record::upgrade::Spared;
 
 /// Lets the next run remove the orphans and replace the stale containers that the upgrade has spared.
 /// Returns them in the form of refusals.
-pub fn release(target: &Target, observation: &Observation, record: &mut Record) -> Vec<Danger> {
+pub fn release(target: &Target, observation: &Observation, record: &mut Record) -> Vec<Refusal> {
     let mut released = Vec::new();
     for key in spared_orphans(&target.desired, &observation.observed) {
         let left = record.orphans.get_mut(&key.project);
@@ -27,10 +27,10 @@ pub fn release(target: &Target, observation: &Observation, record: &mut Record) 
     released
 }
 
-fn as_refusal(ServiceKey { project, service }: ServiceKey, description: &str) -> Danger {
+fn as_refusal(ServiceKey { project, service }: ServiceKey, description: &str) -> Refusal {
     let (topology, way_out, fingerprint) = Default::default();
-    Danger {
-        kind: DangerKind::LeftByUpgrade,
+    Refusal {
+        kind: RefusalKind::LeftByUpgrade,
         project,
         services: [service].into(),
         description: description.to_owned(),

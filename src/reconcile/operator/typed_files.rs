@@ -37,8 +37,9 @@ pub fn copy_local_edits(
     });
     let name = service.name.as_str();
     for last in (0..STACKS_MAX).map_while(|index| state.cached(name, index)) {
-        inputs
-            .extend(last.tracked.into_keys().chain(last.opened.into_keys()).chain(last.decrypted));
+        inputs.extend(
+            last.tracked.into_keys().chain(last.plain_places.into_keys()).chain(last.decrypted),
+        );
     }
     // Add the files that stay at an older commit while a change waits.
     let held_paths = state.record(name).unwrap_or_default().pending.files;

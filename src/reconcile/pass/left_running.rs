@@ -9,7 +9,7 @@ use std::path::Path;
 
 use crate::context::Context;
 use crate::context::shared_projects::NamesByProject;
-use crate::record::opened_files;
+use crate::record::decrypted_files;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::path::is_yaml;
 use renew_clients::docker::engine::{Container, State};
@@ -85,12 +85,11 @@ pub(super) fn find(
     if is_any_running {
         log::warn!("{message}; {resolution}");
     }
-    let opened = record.decrypted_files.clone();
     Ok(Some(LeftRunning {
         since: cx.clients.clock.now(),
         projects,
         mounted,
-        opened,
+        decrypted_files: record.decrypted_files.clone(),
         message,
         resolution,
     }))
@@ -126,9 +125,7 @@ pub(super) fn store(
 /// # Errors
 /// Fails if the engine does not answer, or as [`store`].
 pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
-    for (name, LeftRunning { projects, opened: decrypted_files, .. }) in
-        left_running::load(&cx.state)
-    {
+    for (name, LeftRunning { projects, decrypted_files, .. }) in left_running::load(&cx.state) {
         let is_adopted = |key: &ServiceKey| {
             cx.shared_projects.is_claimed(key)
                 || !cx.worktree.ownership().recorded_owners(key).is_empty()
@@ -138,7 +135,7 @@ pub(super) fn review(cx: &Context<'_>) -> Result<(), Problem> {
             has_containers |= (cx.clients.engine()?.containers(project)?.iter())
                 .any(|it| services.contains(&it.compose_service) && !is_adopted(&it.key()));
         }
-        opened_files::delete(cx.clients, &cx.state, None, decrypted_files);
+        decrypted_files::delete(cx.clients, &cx.state, None, decrypted_files);
         if !has_containers {
             store(cx, &name, None)?;
         }

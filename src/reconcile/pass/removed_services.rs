@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::context::shared_projects::NamesByProject;
 use crate::images::second_tags::SecondTags;
 use crate::images::{pulled_tags, retain};
-use crate::record::opened_files;
+use crate::record::decrypted_files;
 use crate::report::{Outcome, ServiceReport};
 use renew_base::problem::{Cause, Problem};
 use renew_core::config::discover::Catalogue;
@@ -205,7 +205,7 @@ fn forget_service(cx: &Context<'_>, name: &str) -> Result<(), Problem> {
     // The data stays on the host, so the last versions are noted. A later compose service on that
     // data is compared with them.
     departed::add(&cx.state, &lock, record.services())?;
-    opened_files::delete(cx.clients, &cx.state, Some(name), record.decrypted_files);
+    decrypted_files::delete(cx.clients, &cx.state, Some(name), record.decrypted_files);
     known_services::forget_all_but_copies(&cx.state, &lock)
 }
 

@@ -142,7 +142,7 @@ struct RepositoryPoll {
     /// Which services use which paths of the repository.
     ownership: Ownership,
     directories: Arc<BTreeSet<String>>,
-    /// Identifies the cached compose models that are still valid, by their footprints: the paths
+    /// Identifies the cached compose models that are still valid, by their input sets: the paths
     /// that a model depends on, which the target has left unchanged.
     unchanged: Arc<BTreeSet<String>>,
     head: Option<Arc<Head>>,

@@ -1,7 +1,7 @@
 //! Keeps track of the refusals that an operator has overridden with `renew accept`.
 //!
 //! The planner refuses a change that would leave data behind, such as moving the mount of `db` to
-//! another folder. Such a refusal is a `Danger`. The record (the service's state file) stores each
+//! another folder. Such a refusal is a `Refusal`. The record (the service's state file) stores each
 //! acceptance as the fingerprint of its refusal. An acceptance must not cover a later change, so it
 //! ends when its refusal is gone. The acceptance of a moved mount also ends when the old version
 //! returns to the old place. Only that of a database in a container's own layer holds for good.
@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use crate::observe::Observation;
 use crate::observe::topology::follow_volume_names;
 use renew_core::decide::plan::{
-    Action, Danger, Database, Desired, Reason, ServiceKey, Step, dangers, moves_mount_of, withholds,
+    Action, Database, Desired, Reason, Refusal, ServiceKey, Step, keeps_back, moves_mount_of,
+    refusals,
 };
 use renew_core::state::Record;
 use renew_stacks::stack::Stacks;
@@ -26,10 +27,10 @@ pub fn refuses(
 ) -> bool {
     let memory = || stacks.memory(&observation.record);
     // If the plan starts the old containers in place of a refused change, the action shows no
-    // refusal. `withholds` finds that case.
+    // refusal. `keeps_back` finds that case.
     actions.iter().any(|action| action.reason == Reason::Refused)
         || actions.iter().any(|action| action.step == Step::Start)
-            && withholds(actions, desired, &memory(), &observation.observed)
+            && keeps_back(actions, desired, &memory(), &observation.observed)
 }
 
 /// Returns the acceptances whose refusal still applies after a run. The others were used up, or no
@@ -40,7 +41,7 @@ pub fn still_accepted(
     stacks: &Stacks,
     desired: &Desired,
     observation: &Observation,
-    unplanned_refusals: Vec<Danger>,
+    unplanned_refusals: Vec<Refusal>,
 ) -> BTreeSet<String> {
     // If the commit does not resolve, its refusals are unknown, so all stay.
     if record.accepted.is_empty() || stacks.resolve_error.is_some() {
@@ -52,9 +53,9 @@ pub fn still_accepted(
     for stack in &desired.stacks {
         follow_volume_names(stack, &mut compared);
     }
-    let found = dangers(desired, &stacks.memory(&compared), &observation.observed);
+    let found = refusals(desired, &stacks.memory(&compared), &observation.observed);
     let found: BTreeSet<String> =
-        found.into_iter().chain(unplanned_refusals).map(|danger| danger.fingerprint).collect();
+        found.into_iter().chain(unplanned_refusals).map(|refusal| refusal.fingerprint).collect();
     record.accepted.intersection(&found).cloned().collect()
 }
 
@@ -78,8 +79,8 @@ pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
     let mut ended = used_mounts(record, key);
     let consent = &mut record.consent;
     // An acceptance that was given in a commit covers its refusals as a whole, so they all end.
-    if let Some(given) = consent.given.as_ref().filter(|it| !it.dangers.is_disjoint(&ended)) {
-        ended.extend(given.dangers.iter().cloned());
+    if let Some(given) = consent.given.as_ref().filter(|it| !it.refusals.is_disjoint(&ended)) {
+        ended.extend(given.refusals.iter().cloned());
         consent.end();
     }
     keep_only(record, &record.accepted - &ended);

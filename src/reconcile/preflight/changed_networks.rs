@@ -13,7 +13,7 @@ use super::networks::{belongs_to, check_subnet};
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::{Container, NetworkInspected};
 use renew_core::decide::plan::{
-    Danger, DangerKind, DesiredStack, Resource, Step, changed_topology,
+    DesiredStack, Refusal, RefusalKind, Resource, Step, changed_topology,
 };
 use renew_core::state::Record;
 use renew_stacks::stack::Stack;
@@ -24,7 +24,7 @@ pub type Leaving<'a> = BTreeMap<&'a str, Vec<&'a Container>>;
 /// A network whose definition is not the recorded one.
 pub struct ChangedNetwork {
     /// Its `topology` names the network, as `network KEY`.
-    pub refusal: Danger,
+    pub refusal: Refusal,
     /// The compose services on it that get new containers.
     pub services_to_create: Vec<String>,
     /// True if one of them gets the definition of its current release, and not git's.
@@ -41,9 +41,9 @@ pub enum Recreation {
 }
 
 /// Lists the networks whose definition is not the recorded one, each with its engine name.
-pub fn find_changed<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Danger, &'s String)> {
+pub fn find_changed<'s>(stack: &'s DesiredStack, record: &Record) -> Vec<(Refusal, &'s String)> {
     let changed = changed_topology(stack, &record.memory()).into_iter();
-    let networks = changed.filter(|danger| danger.kind == DangerKind::Network);
+    let networks = changed.filter(|refusal| refusal.kind == RefusalKind::Network);
     networks
         .filter_map(|it| stack.real_names.get(it.topology.as_ref()?).map(|real| (it, real)))
         .collect()
@@ -104,7 +104,7 @@ pub fn examine(
 }
 
 /// The key of a changed network in the compose file.
-pub fn key_of(refusal: &Danger) -> &str {
+pub fn key_of(refusal: &Refusal) -> &str {
     refusal.topology.as_ref().map_or("", Resource::name)
 }
 

@@ -108,14 +108,14 @@ pub fn enter(exposures: &[Exposure], desired: &mut Desired) {
 pub fn not_accepted(desired: &Desired, record: &Record, refused: &[ServiceKey]) -> Option<Problem> {
     // Accepting a refusal stores its fingerprint.
     let mut refusals = desired.stacks.iter().flat_map(exposing);
-    refusals.find_map(|danger| {
-        let key = refused
-            .iter()
-            .find(|key| key.project == danger.project && danger.services.contains(&key.service))?;
-        let message = format!("{} is refused: {}", key.service, danger.description);
+    refusals.find_map(|refusal| {
+        let key = refused.iter().find(|key| {
+            key.project == refusal.project && refusal.services.contains(&key.service)
+        })?;
+        let message = format!("{} is refused: {}", key.service, refusal.description);
         let resolution =
-            format!("{}, then {}", danger.way_out, NextCommand::Accept.command(&desired.service));
+            format!("{}, then {}", refusal.way_out, NextCommand::Accept.command(&desired.service));
         let problem = Problem::new(Trouble::Refused, Cause::ExposesRepository, message, resolution);
-        (!record.accepted.contains(&danger.fingerprint)).then_some(problem)
+        (!record.accepted.contains(&refusal.fingerprint)).then_some(problem)
     })
 }

@@ -61,7 +61,7 @@ fn will_exist(candidate: &Candidate<'_>, worktree_root: &Path, path: &str) -> bo
         .is_some_and(|path| candidate.stack.resolved.sources.contains_key(&path));
     // A preview does not store the plain text of an encrypted file, which counts as present.
     let is_decrypted_mount =
-        candidate.stack.resolved.opened.values().any(|place| place == Path::new(path));
+        candidate.stack.resolved.plain_places.values().any(|place| place == Path::new(path));
     is_in_commit || is_decrypted_mount || may_exist(Path::new(path))
 }
 

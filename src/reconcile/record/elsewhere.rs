@@ -16,8 +16,8 @@ use renew_core::decide::plan::{
 use renew_core::state::ServiceRecord;
 use renew_stacks::model::Model;
 use renew_stacks::model::storage::data::is_anonymous;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::model::storage::mounts::clean;
-use renew_stacks::model::storage::opened;
 use renew_stacks::model::views::ServiceView;
 
 /// Notes in the entry of a compose service (`record`) the directory from which its containers were
@@ -63,7 +63,7 @@ pub fn note_mounts(
     // The mounts that the recorded definition asks for, by their path in the container.
     let service = ServiceView::of(&record.definition);
     let recorded_mounts = Model::new(&record.definition).mounts(service).declared;
-    let opened = opened::of_definition(&record.definition);
+    let opened = decrypted::of_definition(&record.definition);
     // `unlike` marks containers that renew has taken over and that no known commit declares.
     let is_unlike = record.unlike.is_some();
     let noted_before = std::mem::take(&mut record.mounted_otherwise);

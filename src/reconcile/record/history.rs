@@ -23,7 +23,7 @@ use renew_clients::git::objects::description::is_only_one_since;
 use renew_clients::git::push::outgoing::WORKING_TREE_AUTHOR;
 use renew_core::decide::plan::{Action, Gist, Reason, Step};
 use renew_core::decide::version::{Claims, VersionChange};
-use renew_core::events::{Event, Lasting, RunDetails, RunEvent};
+use renew_core::events::{Event, LastingProblem, RunDetails, RunEvent};
 use renew_core::state::StoredKey::Known;
 use renew_core::state::history::{
     HistoryEntry, ImageChange, PastAction, PastQuarantine, PendingService, RunStatus,
@@ -37,7 +37,7 @@ use renew_core::state::{History, Record, ServiceLock};
 fn is_lasting(cause: &Cause) -> bool {
     matches!(
         cause,
-        Cause::SealedFile
+        Cause::EncryptedFile
             | Cause::NoEffect
             | Cause::OwnStack
             | Cause::StartsByHand
@@ -210,7 +210,7 @@ fn new_warning(cx: &Context<'_>, report: &ServiceReport) -> Option<StoredProblem
 /// Returns the open problem of the service, which is announced when it begins and when it ends. The
 /// ids of the failed images are appended to the commit or request that identifies it. A tag can
 /// move to another bad image without a new commit, and that has to count as a new problem.
-fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<Lasting> {
+fn lasting(report: &ServiceReport, change: Option<&HistoryEntry>) -> Option<LastingProblem> {
     let mut problem = report.lasting()?;
     problem.compose_services = headline::troubled(report);
     let target = problem.undone.as_mut().or(problem.request_id.as_mut());

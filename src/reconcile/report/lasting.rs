@@ -3,31 +3,31 @@
 use super::{Outcome, ServiceReport};
 use renew_base::problem::Cause;
 use renew_core::decide::next_command::NextCommand;
-use renew_core::decide::plan::{DangerKind, Gist};
-use renew_core::events::{EventName, Lasting};
+use renew_core::decide::plan::{Gist, RefusalKind};
+use renew_core::events::{EventName, LastingProblem};
 use renew_core::state::record::consent::ConsentRequest;
 
 impl ServiceReport {
     /// The open problem that an operator should hear of: the error, the refused changes, or a tag
     /// that moves so often that its image never gets old enough to be deployed.
-    pub fn lasting(&self) -> Option<Lasting> {
+    pub fn lasting(&self) -> Option<LastingProblem> {
         let findings = self.condition.as_ref().map(|condition| condition.failures.clone());
-        Some(Lasting { findings, ..self.most_urgent_problem()? })
+        Some(LastingProblem { findings, ..self.most_urgent_problem()? })
     }
 
     /// An error comes first, then a change that was left unverified, then a refusal, then an image
     /// that is too new.
-    fn most_urgent_problem(&self) -> Option<Lasting> {
+    fn most_urgent_problem(&self) -> Option<LastingProblem> {
         let result = self.result.unwrap_or(Outcome::Failed);
         if let Some(problem) = self.error.as_ref().filter(|_| !self.awaits_other_hosts()) {
             // The commit tells two rollbacks apart, so that both are announced.
             let undone = (result == Outcome::RolledBack).then(|| self.baseline.commit.clone());
-            return Some(Lasting { undone, ..Lasting::of(problem, result) });
+            return Some(LastingProblem { undone, ..LastingProblem::of(problem, result) });
         }
         if !self.undecided.is_empty() {
             let message = self.undecided.values().cloned().collect::<Vec<_>>().join("; ");
             let reason = Outcome::Unverified.name();
-            return Some(Lasting::new(
+            return Some(LastingProblem::new(
                 EventName::Failed,
                 reason,
                 &message,
@@ -48,7 +48,10 @@ impl ServiceReport {
         }
         if waiting_changes.is_empty() {
             let too_new = self.warnings.iter().find(|it| it.cause == Cause::ImageTooNew)?;
-            return Some(Lasting { name: EventName::Stale, ..Lasting::of(too_new, result) });
+            return Some(LastingProblem {
+                name: EventName::Stale,
+                ..LastingProblem::of(too_new, result)
+            });
         }
         let (message, advice) =
             consent.and_then(|it| self.moved_mounts_refusal(it)).unwrap_or_else(|| {
@@ -59,17 +62,17 @@ impl ServiceReport {
                     format!("see `renew plan --service {}`{consent_advice}", self.name),
                 )
             });
-        let refusal = Lasting::new(EventName::Refused, "refused", &message, &advice);
+        let refusal = LastingProblem::new(EventName::Refused, "refused", &message, &advice);
         // A refusal with the same message is announced again if the line that a person has to
         // commit to accept it has changed.
         let request_id = consent.filter(|it| it.file.is_some()).map(|it| it.id.clone());
-        Some(Lasting { request_id, ..refusal })
+        Some(LastingProblem { request_id, ..refusal })
     }
 
     /// The message and the advice for the commonest refusal, in which every refused change gives a
     /// mount a new source.
     fn moved_mounts_refusal(&self, request: &ConsentRequest) -> Option<(String, String)> {
-        let moves_mount = Gist::Obstacle(DangerKind::MountMoved.name().to_owned());
+        let moves_mount = Gist::Obstacle(RefusalKind::MountMoved.name().to_owned());
         let waiting = Vec::from_iter(self.actions.iter().filter(|it| it.reason.needs_operator()));
         if waiting.is_empty() || waiting.iter().any(|action| action.gist != moves_mount) {
             return None;

@@ -16,7 +16,7 @@ use crate::verify::{Verdict, Verdicts};
 use renew_base::maps::IntoMap;
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::{Container, ContainerId, State};
-use renew_clients::lease::SlotOutlook;
+use renew_clients::lease::SlotForecast;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Action, ServiceKey, Step};
 use renew_core::decide::settings::Block;
@@ -71,7 +71,7 @@ pub struct Applied {
     /// Notices an outage of the engine between the apply and its verdicts.
     pub outage_watch: Option<OutageWatch>,
     /// In a preview, whether this host would get a slot of the lease by which hosts take turns.
-    pub slot: Option<SlotOutlook>,
+    pub slot: Option<SlotForecast>,
     /// The verdict on each compose service that was verified.
     pub verdicts: Verdicts,
     /// The compose services that had come up well before their soak, the time for which new

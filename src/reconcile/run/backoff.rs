@@ -257,7 +257,8 @@ fn counts_as_try(action: &Action, observation: &Observation) -> bool {
 /// build, or else the digest that the registry has; empty if it is unknown. If the cause is a wrong
 /// platform, the `platform:` of its users counts too, so that correcting it ends the delay.
 fn version_of(image: &str, plan: &Plan, cause: &Cause) -> String {
-    let digest = plan.observation.observed.images.get(image).and_then(|fact| fact.meant.clone());
+    let digest =
+        plan.observation.observed.images.get(image).and_then(|fact| fact.announced_digest.clone());
     let build = build_of(image, &plan.observation).map(|build| build.key.clone());
     let mut version = build.or(digest).unwrap_or_default();
     if *cause == Cause::ImagePlatform {

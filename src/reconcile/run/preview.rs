@@ -28,7 +28,7 @@ use renew_clients::wait::Halt;
 use renew_core::config::Service;
 use renew_core::config::checks::risks::MOUNT_LESS;
 use renew_core::decide::next_command::NextCommand;
-use renew_core::decide::plan::{DangerKind, Reason, dangers};
+use renew_core::decide::plan::{Reason, RefusalKind, refusals};
 use renew_core::decide::plan::{ServiceKey, Step};
 use renew_core::state::{CopyStage, Record};
 use renew_stacks::source::worktree::Moving;
@@ -218,14 +218,14 @@ fn add_notes(scope: RunScope<'_>, plan: &Plan, report: &mut ServiceReport) {
 fn coming_refusals(scope: RunScope<'_>, plan: &Plan) -> Vec<String> {
     let Plan { target, observation, actions, .. } = plan;
     let (memory, mut notes) = (target.stacks.memory(&observation.record), Vec::new());
-    for danger in dangers(&target.desired, &memory, &observation.observed) {
+    for refusal in refusals(&target.desired, &memory, &observation.observed) {
         let is_refused =
-            actions.iter().any(|it| it.project == danger.project && it.reason == Reason::Refused);
-        if danger.kind == DangerKind::ProjectMismatch
+            actions.iter().any(|it| it.project == refusal.project && it.reason == Reason::Refused);
+        if refusal.kind == RefusalKind::ProjectMismatch
             && !is_refused
-            && !memory.accepted.contains(&danger.fingerprint)
+            && !memory.accepted.contains(&refusal.fingerprint)
         {
-            let mut what = danger.describe();
+            let mut what = refusal.describe();
             target.add_facts_to(&mut what);
             let accept = NextCommand::Accept.command(scope.name());
             notes.push(format!(

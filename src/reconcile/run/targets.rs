@@ -65,7 +65,7 @@ use renew_core::config::Service;
 use renew_core::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use renew_core::decide::needs::{DECLARED, Graph};
 use renew_core::decide::plan::{
-    Action, Changes, Danger, Desired, Observed, ServiceKey, UnmountedData, plan, refuse_for, ties,
+    Action, Changes, Desired, Observed, Refusal, ServiceKey, UnmountedData, plan, refuse_for, ties,
 };
 use renew_core::decide::quarantine::Released;
 use renew_core::state::{OrderStage, Record};
@@ -111,7 +111,7 @@ pub struct Target {
     /// The written files that are configuration.
     pub git_wins: git_wins::Writers,
     /// The refusals to start a renamed compose service without its data, as of the latest observation.
-    abandoned: Vec<Danger>,
+    abandoned: Vec<Refusal>,
     /// The databases that would be deleted with their containers, as of the latest observation.
     unmounted: Vec<UnmountedData>,
     /// Details on changed networks from the latest observation, for the text of a refusal.

@@ -92,7 +92,7 @@ pub fn note(
             Err(problem) => {
                 log::debug!("{problem}");
                 let paths = source.recipe.paths.values().cloned().collect();
-                cx.git.differ_in((&commit.id, &cx.target.id), &paths)?.then(Recipe::default)
+                cx.git.differ_in(&commit.id, &cx.target.id, &paths)?.then(Recipe::default)
             }
             Ok(recipe) => recipe,
         };

@@ -13,7 +13,7 @@ use super::origin::{Origin, Unrecorded};
 use renew_base::problem::foreign::decrypt::{ciphertexts, is_metadata};
 use renew_clients::docker::engine::Inspected;
 use renew_stacks::model::network::ports::published;
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::model::variables::plain;
 use renew_stacks::model::views::ServiceView;
 use renew_stacks::model::{edit, likeness, values};
@@ -43,9 +43,9 @@ pub fn shown_difference(origin: &Origin, definition: &Value, unrecorded: &Unreco
     // Compose by hand mounts the encrypted files instead of their plain text, which does not count
     // as a difference.
     let mut definition = definition.clone();
-    opened::take_from_mounts(&mut definition, unrecorded.mounts());
+    decrypted::take_from_mounts(&mut definition, unrecorded.mounts());
     let mut keys = likeness::differences(&definition, full_settings);
-    if !opened::are_mounted(&definition, unrecorded.mounts()) {
+    if !decrypted::are_mounted(&definition, unrecorded.mounts()) {
         keys.remove("volumes");
     }
     Vec::from_iter(keys).join(", ")

@@ -21,7 +21,7 @@ use renew_core::config::Service;
 use renew_core::decide::plan::{Changes, DesiredStack, Join, Shared};
 use renew_core::state::Resolved;
 use renew_stacks::model::complete::complete;
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::model::{edit, variables};
 use renew_stacks::resolve::env_file::Env;
 use renew_stacks::resolve::plain_files::PlainFiles;
@@ -162,7 +162,7 @@ impl Origin {
         }
         // Compose by hand mounts the encrypted files instead of their plain text, so that variant
         // is hashed too.
-        let by_hand = (!stack.resolved.opened.is_empty()).then(|| opened::without(&model));
+        let by_hand = (!stack.resolved.plain_places.is_empty()).then(|| decrypted::without(&model));
         let mut hashes = Vec::new();
         for model in by_hand.iter().chain([&model]) {
             hashes.extend(hashes_of(cx, &stack, variables::for_compose(model).0)?);

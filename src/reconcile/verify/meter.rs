@@ -108,7 +108,7 @@ impl Meter {
             let lasting = before.keys().filter(|pid| after.contains_key(*pid));
             sum(lasting.map(|pid| tree[pid].own))
         });
-        // Work is `Lasting` if both readings have its process, and else `ShortLived`. The
+        // Work is `LastingProblem` if both readings have its process, and else `ShortLived`. The
         // container's own processes are judged first. The engine's figures are the fallback; they
         // include the health checks, so their time is allowed for. Work that only the engine shows
         // counts as lasting.

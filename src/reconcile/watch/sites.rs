@@ -27,7 +27,7 @@ use renew_core::config::{Config, Service};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::outcome::Outcome;
-use renew_core::events::{self, Lasting, OpenProblem, SiteGroup};
+use renew_core::events::{self, LastingProblem, OpenProblem, SiteGroup};
 use renew_core::state::runs::running_change::RunningChange;
 use renew_core::state::sites::{self, ASK_AGAIN, Heard, KnownSite, KnownSites, Loss};
 use renew_core::state::{Record, StateDir, pause};
@@ -292,7 +292,7 @@ impl<'a> Poll<'a> {
             all.iter().flat_map(|(_, known)| known.sites.values()).filter_map(|it| it.recovery);
         let problem = sites::problem(lost, &NextCommand::Accept.command(&owners.join(" ")));
         SiteGroup {
-            lost: problem.map(|it| Lasting::of(&it, Outcome::Failed)),
+            lost: problem.map(|it| LastingProblem::of(&it, Outcome::Failed)),
             service: owners.first().filter(|_| owners.len() == 1).map(|it| (*it).to_owned()),
             answered_at: recoveries.filter(|it| it.lost_at == lost_at).map(|it| it.at).max(),
         }

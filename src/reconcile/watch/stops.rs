@@ -10,7 +10,7 @@ use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_core::config::Config;
 use renew_core::decide::next_command::start_advice;
-use renew_core::events::{self, Concern, EventName, Lasting, OpenProblem};
+use renew_core::events::{self, Concern, EventName, LastingProblem, OpenProblem};
 use renew_core::state::record::stops::Stop;
 use renew_core::state::{StateDir, pause};
 
@@ -42,8 +42,8 @@ pub(super) fn review(
     let found = next.filter(|at| *at <= now).map(|_| {
         let names = BTreeSet::from_iter(stops.iter().map(|it| it.key.service.clone()));
         let (message, advice) = (Stop::describe_overdue(&names), start_advice(service));
-        let found = Lasting::new(EventName::Failed, Stop::OVERDUE, &message, &advice);
-        Lasting { compose_services: names, ..found }
+        let found = LastingProblem::new(EventName::Failed, Stop::OVERDUE, &message, &advice);
+        LastingProblem { compose_services: names, ..found }
     });
     events::publish_stops(config, now, service, found.as_ref());
     Ok(next.filter(|at| *at > now))

@@ -19,7 +19,7 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, Inspected, log_tail};
 use renew_core::config::{Config, Service};
 use renew_core::decide::answers::Health;
-use renew_core::events::{self, Checks, Concern, EventName, Lasting, OpenProblem};
+use renew_core::events::{self, Checks, Concern, EventName, LastingProblem, OpenProblem};
 use renew_core::state::{Record, StateDir, pause};
 use renew_stacks::stack::secrets::of_cache;
 
@@ -170,7 +170,7 @@ impl Poll<'_> {
         service: &Service,
         record: &Record,
         overdue: &[Container],
-    ) -> Result<Lasting, Problem> {
+    ) -> Result<LastingProblem, Problem> {
         let _secrets = SecretScope::open();
         record.keep_secret();
         secrets::know(of_cache(self.config, service));
@@ -191,8 +191,10 @@ impl Poll<'_> {
                 first.compose_service
             ),
         };
-        let advice = Lasting::advice_on_health(service.name.as_str(), &names.replace(',', ""));
-        let found = Lasting::new(EventName::Failed, Cause::StaysUnhealthy.key(), &message, &advice);
-        Ok(Lasting { compose_services, ..found })
+        let advice =
+            LastingProblem::advice_on_health(service.name.as_str(), &names.replace(',', ""));
+        let found =
+            LastingProblem::new(EventName::Failed, Cause::StaysUnhealthy.key(), &message, &advice);
+        Ok(LastingProblem { compose_services, ..found })
     }
 }

@@ -9,8 +9,8 @@ use serde_json::{Map, Value, json};
 use super::Model;
 use super::dollars::escaped;
 use super::privileges::paths;
+use super::storage::decrypted;
 use super::storage::mounts::set_source;
-use super::storage::opened;
 use super::views::{MountKind, MountView, ServiceView};
 use renew_clients::docker::engine::ContainerMount;
 use renew_core::decide::plan::Join;
@@ -86,7 +86,7 @@ pub fn join(model: &mut Value, service: &str, joins: &[Join]) {
 pub fn take_plain_texts(model: &mut Value, name: &str, mounts: &[ContainerMount]) {
     let Some(service) = model["services"].get_mut(name) else { return };
     let mut definition = json!({ "service": service.take() });
-    opened::take_from_mounts(&mut definition, mounts);
+    decrypted::take_from_mounts(&mut definition, mounts);
     *service = definition["service"].take();
 }
 
@@ -142,7 +142,7 @@ pub fn without_values(definition: &Value) -> Value {
         }
     }
     // Also drop the paths of decrypted files, which belong to the values.
-    opened::forget(&mut bare);
+    decrypted::forget(&mut bare);
     bare
 }
 

@@ -3,7 +3,7 @@
 
 pub mod binds;
 pub mod data;
+pub mod decrypted;
 pub mod given_files;
 pub mod mounts;
-pub mod opened;
 pub mod private_paths;

@@ -111,7 +111,7 @@ pub fn content(entry: &Value) -> Option<String> {
 pub fn for_compose(model: &Value) -> (Value, BTreeMap<String, String>) {
     let mut model = model.clone();
     // Compose is to mount the plain text of each file that renew has decrypted.
-    super::storage::opened::substitute(&mut model);
+    super::storage::decrypted::substitute(&mut model);
     let mut variables = BTreeMap::new();
     for entry in definitions_mut(&mut model) {
         if let Some(Value::String(value)) = entry.remove(VALUE) {

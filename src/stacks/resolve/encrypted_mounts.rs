@@ -14,8 +14,8 @@ use super::decrypt::{ReadBy, decrypt};
 use super::env_file::BYTES_MAX;
 use super::recipe::in_commit;
 use crate::model::Model;
-use crate::model::storage::opened;
-use crate::model::storage::opened::{Delivery, FileUse};
+use crate::model::storage::decrypted;
+use crate::model::storage::decrypted::{Delivery, FileUse};
 use renew_base::problem::foreign::decrypt::{extension_if_sops, has_mac};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
@@ -40,16 +40,16 @@ impl EncryptedMounts<'_> {
     /// `decrypt_files` is set, and otherwise as files that containers get as ciphertext.
     pub fn enter(&self, resolved: &mut Resolved) -> Result<(), Problem> {
         // Only renew may name the path of a plain text, so any that a compose file sets is removed.
-        resolved.model = opened::without(&resolved.model);
+        resolved.model = decrypted::without(&resolved.model);
         for (name, file, usage) in self.find(resolved)? {
             if self.service.decrypt_files {
                 let place = self.place(Model::new(&resolved.model).project(), &file)?;
-                opened::enter(&mut resolved.model, &usage.pointer, place.to_str());
+                decrypted::enter(&mut resolved.model, &usage.pointer, place.to_str());
                 resolved.decrypted.insert(file.clone());
-                resolved.opened.insert(file, place);
+                resolved.plain_places.insert(file, place);
             } else {
-                // `sealed` lists the files that each compose service gets as ciphertext.
-                let files = resolved.sealed.entry(name).or_default();
+                // `encrypted_files` lists the files that each compose service gets as ciphertext.
+                let files = resolved.encrypted_files.entry(name).or_default();
                 let list = if usage.delivery == Delivery::Build {
                     &mut files.others
                 } else {
@@ -63,7 +63,7 @@ impl EncryptedMounts<'_> {
 
     /// Writes the plain texts that the model names and the state directory lacks.
     pub fn store(&self, resolved: &Resolved) -> Result<(), Problem> {
-        for (file, place) in resolved.opened.iter().filter(|(_, place)| !place.is_file()) {
+        for (file, place) in resolved.plain_places.iter().filter(|(_, place)| !place.is_file()) {
             self.write(file, place, &self.plain(file)?).map_err(|cause| {
                 let message = format!(
                     "cannot store the plain text of {file} in {}: {cause}",
@@ -87,7 +87,7 @@ impl EncryptedMounts<'_> {
         // Their content then tells which are encrypted.
         let mut found = Vec::new();
         for (name, _) in model.services() {
-            for usage in opened::uses(model, name) {
+            for usage in decrypted::uses(model, name) {
                 if let Some((file, _)) = in_commit(git, export, Path::new(&usage.path))
                     && let Some(entry) = export.entry(&file)
                     && matches!(entry.kind, EntryKind::File | EntryKind::Program)

@@ -20,7 +20,7 @@
 //!    untracked files. Only folders that exist by then are watched, so step 2 comes before.
 //!
 //! The resolved model is cached, so renew must learn which paths it depends on. `entry` therefore
-//! notes each lookup in the `trail`, from which `footprint` takes those paths.
+//! notes each lookup in the `trail`, from which `input_set` takes those paths.
 
 mod external;
 mod filtered;

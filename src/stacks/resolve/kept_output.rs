@@ -105,7 +105,7 @@ fn is_touched(service: &Service, resolver: &Resolver<'_>, earlier: &str) -> bool
     for cached in
         (0..service.stacks.len()).filter_map(|index| state.cached(service.name.as_str(), index))
     {
-        paths.extend(cached.tracked.into_keys().chain(cached.footprint.whole));
+        paths.extend(cached.tracked.into_keys().chain(cached.input_set.whole));
     }
     // The empty path stands for the whole commit.
     paths.contains("")

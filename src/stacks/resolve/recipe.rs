@@ -18,8 +18,8 @@ use crate::model::build::CONTEXT_IGNORE;
 use crate::model::build::{
     BuildContext, CONTEXT, DOCKERFILE, MORE_CONTEXTS, OWN_IGNORE, Section, context_part,
 };
-use crate::model::storage::opened;
-use crate::model::storage::opened::Delivery;
+use crate::model::storage::decrypted;
+use crate::model::storage::decrypted::Delivery;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::fs::text_or_empty;
 use renew_base::sys::sha256::sha256;
@@ -45,7 +45,9 @@ pub(super) fn of_model(
         draft.add_settings(section, &service.0["platform"]);
         // Build secrets are no part of the image, but the cached stack depends on whether they are
         // encrypted. The lookup records that dependency, so its result is not needed.
-        for secret in opened::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build) {
+        for secret in
+            decrypted::uses(model, name).iter().filter(|it| it.delivery == Delivery::Build)
+        {
             in_commit(git, export, secret.path.as_ref());
         }
         draft.add_context(CONTEXT.to_owned(), section.context());

@@ -122,7 +122,7 @@ fn declared_stack(
         }
         // Leave out the files that containers get decrypted (`opened`). Encrypting such a file
         // again changes its object id, but nothing for the container.
-        declared.files.retain(|path, _| !stack.resolved.opened.contains_key(path));
+        declared.files.retain(|path, _| !stack.resolved.plain_places.contains_key(path));
         desired.services.insert(name.clone(), declared);
     }
     desired
@@ -143,7 +143,7 @@ fn blanks(stack: &Stack, service: &Service, top: &Path) -> BTreeMap<String, Blan
     }
     // If an encrypted env file may have these variables, the message is to point to it.
     let encrypted_env = encrypted_env_in(&stack.folder(top), top, service);
-    found.values_mut().for_each(|blanks| blanks.sealed_env.clone_from(&encrypted_env));
+    found.values_mut().for_each(|blanks| blanks.encrypted_env_advice.clone_from(&encrypted_env));
     let depends_on = stack.model().depends_on();
     for dependent in depends_on.keys() {
         let needed = reachable(dependent, &depends_on);

@@ -160,7 +160,7 @@ fn former(successor: &Stack, renamed: &Renamed, folder: Option<&Path>, record: &
         warnings: Vec::new(),
         unset: BTreeMap::new(),
         encrypted: BTreeMap::new(),
-        sealed: BTreeMap::new(),
+        encrypted_files: BTreeMap::new(),
         commit: None,
         ..successor.resolved.clone()
     };

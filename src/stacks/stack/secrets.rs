@@ -68,8 +68,10 @@ pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
         for (_, entry) in stack.model().section(section) {
             let file = FileView(entry).given_path().map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
-                // `resolved.opened` has the places of the files that renew has decrypted.
-                Some((opened, _)) if stack.resolved.opened.values().any(|it| it == opened) => {
+                // `resolved.plain_places` has the places of the files that renew has decrypted.
+                Some((opened, _))
+                    if stack.resolved.plain_places.values().any(|it| it == opened) =>
+                {
                     read(opened)
                 }
                 // The file of a secret inside the working tree.
@@ -87,8 +89,8 @@ pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
             }
         }
     }
-    for place in stack.resolved.opened.values() {
-        add_opened(place, &mut secrets);
+    for place in stack.resolved.plain_places.values() {
+        add_decrypted(place, &mut secrets);
     }
     // Add the secrets that were noted while the stack was resolved. Its `places` are host paths and
     // names of networks and volumes, which are *spared*: messages show them whole.
@@ -110,7 +112,7 @@ fn add_config(text: &str, secrets: &mut Secrets) {
 
 /// Adds the values of a decrypted file in any format of sops. The file's name is added too, because
 /// it is a hash of those values.
-fn add_opened(place: &Path, secrets: &mut Secrets) {
+fn add_decrypted(place: &Path, secrets: &mut Secrets) {
     secrets.add(&place.file_name().unwrap_or_default().to_string_lossy());
     for line in read(place).lines() {
         let (name, value) = line.split_once([':', '=']).unwrap_or(("", line));

@@ -16,8 +16,8 @@ use super::settings::DeclaredSettings;
 use super::{Stack, leaving};
 use crate::model::difference;
 use crate::model::storage::data::{Data, written_at};
+use crate::model::storage::decrypted;
 use crate::model::storage::mounts::writable;
-use crate::model::storage::opened;
 use crate::resolve::Resolver;
 use crate::resolve::decrypt::settings_hash;
 use crate::resolve::env_command::env_of;
@@ -242,7 +242,8 @@ impl Stacks {
                         planner_copy.data_mounts = data_mounts(recorded);
                     }
                     planner_copy.difference = difference(&recorded.definition, &definition);
-                    planner_copy.rotated_files = opened::rotated(&recorded.definition, &definition);
+                    planner_copy.rotated_files =
+                        decrypted::rotated(&recorded.definition, &definition);
                 }
             }
         }

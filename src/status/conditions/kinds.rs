@@ -2,7 +2,7 @@
 
 use super::circumstances::Circumstances;
 use super::{of_containers, of_host, of_runs, of_stacks};
-use crate::status::attention::Attention;
+use crate::status::condition_words::ConditionWords;
 use crate::status::service::ServiceStatus;
 use Finder::{Host, Parts, Service, Stored};
 use renew_core::decide::next_command::NextCommand;
@@ -31,11 +31,11 @@ pub enum Urgency {
 pub(super) enum Finder {
     /// They are read as they are, beside the status.
     Stored,
-    Host(fn(&Circumstances<'_>) -> Vec<Attention>),
+    Host(fn(&Circumstances<'_>) -> Vec<ConditionWords>),
     /// A service has at most one.
-    Service(fn(&ServiceStatus, &Circumstances<'_>) -> Option<Attention>),
+    Service(fn(&ServiceStatus, &Circumstances<'_>) -> Option<ConditionWords>),
     /// A service may have one for each of its parts.
-    Parts(fn(&ServiceStatus, &Circumstances<'_>) -> Vec<Attention>),
+    Parts(fn(&ServiceStatus, &Circumstances<'_>) -> Vec<ConditionWords>),
 }
 
 pub(super) struct Row {
@@ -121,7 +121,7 @@ impl Row {
     }
 
     /// Finds its conditions in one service.
-    pub fn find_in(&self, service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+    pub fn find_in(&self, service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<ConditionWords> {
         match self.finder {
             Service(find) => Vec::from_iter(find(service, at)),
             Parts(find) => find(service, at),

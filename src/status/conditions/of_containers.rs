@@ -4,14 +4,14 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::circumstances::Circumstances;
-use crate::status::attention::Attention;
+use crate::status::condition_words::ConditionWords;
 use crate::status::host::HostStatus;
 use crate::status::service::ServiceStatus;
 use renew_core::answers::{ComposeAnswer, Incident, IncidentKind};
 use renew_core::decide::answers::Health;
 use renew_core::decide::next_command::start_advice;
 use renew_core::decide::plan::StopTool;
-use renew_core::events::{Lasting, OpenProblem};
+use renew_core::events::{LastingProblem, OpenProblem};
 use renew_core::state::StoredKey::Known;
 use renew_core::state::record::stops::Stop;
 use renew_core::state::{LeftDown, Record};
@@ -20,13 +20,13 @@ use renew_core::state::{LeftDown, Record};
 const BACKUP_MAX: TimeDelta = TimeDelta::hours(6);
 
 /// The outages that nobody has caused on purpose, and that no timer will heal.
-pub(super) fn down(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+pub(super) fn down(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<ConditionWords> {
     let urgent = outages(service, at.status).filter(|it| !can_wait(it, at.status));
     urgent.map(|outage| describe(service, &outage)).collect()
 }
 
 /// The other outages.
-pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<ConditionWords> {
     let harmless = outages(service, at.status).filter(|it| can_wait(it, at.status));
     harmless.map(|outage| describe(service, &outage)).collect()
 }
@@ -35,21 +35,24 @@ pub(super) fn stopped(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<At
 pub(super) fn stopped_on_purpose(
     service: &ServiceStatus,
     at: &Circumstances<'_>,
-) -> Vec<Attention> {
+) -> Vec<ConditionWords> {
     let describe = |stop: &Stop| {
         let message = format!("{} was stopped on purpose, and stays down", stop.key.service);
-        service.attention("down", message, start_advice(&service.name)).began(stop.since)
+        service.condition_words("down", message, start_advice(&service.name)).began(stop.since)
     };
     let is_overdue = overdue_stops(service, at).is_some();
     stops(service).iter().filter(|_| !is_overdue).map(describe).collect()
 }
 
-pub(super) fn overdue_stops(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn overdue_stops(
+    service: &ServiceStatus,
+    at: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     let first = stops(service).iter().min_by_key(|stop| stop.since)?;
     let names = stops(service).iter().map(|stop| stop.key.service.clone()).collect();
     let (message, advice) = (Stop::describe_overdue(&names), start_advice(&service.name));
     let is_overdue = first.overdue_at() <= at.status.at && service.paused.is_none();
-    is_overdue.then(|| service.attention(Stop::OVERDUE, message, advice).began(first.since))
+    is_overdue.then(|| service.condition_words(Stop::OVERDUE, message, advice).began(first.since))
 }
 
 /// The stops on purpose that the engine shows, or else those that the last run has found.
@@ -58,24 +61,30 @@ fn stops(service: &ServiceStatus) -> &[Stop] {
 }
 
 /// A container has stayed unhealthy, and still is or may be.
-pub(super) fn stays_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn stays_unhealthy(
+    service: &ServiceStatus,
+    _: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     let open = announced(service).filter(|open| is_still_unhealthy(service, open))?;
     let names = Vec::from_iter(open.compose_services.iter().cloned()).join(" ");
-    let advice = Lasting::advice_on_health(&service.name, &names);
+    let advice = LastingProblem::advice_on_health(&service.name, &names);
     Some(
         service
-            .attention(&open.problem.reason, &open.problem.message, advice)
+            .condition_words(&open.problem.reason, &open.problem.message, advice)
             .began(open.problem.since),
     )
 }
 
 /// It is not unhealthy now, but its alert has not ended yet.
-pub(super) fn was_unhealthy(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn was_unhealthy(
+    service: &ServiceStatus,
+    _: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     let open = announced(service).filter(|open| !is_still_unhealthy(service, open))?;
     let names = Vec::from_iter(open.compose_services.iter().cloned()).join(", ");
-    let message = format!("{names} {}", Lasting::WAS_UNHEALTHY);
+    let message = format!("{names} {}", LastingProblem::WAS_UNHEALTHY);
     let resolution = "the notice of its recovery comes once that has lasted for ten minutes";
-    Some(service.attention("was_unhealthy", message, resolution))
+    Some(service.condition_words("was_unhealthy", message, resolution))
 }
 
 fn announced(service: &ServiceStatus) -> Option<&OpenProblem> {
@@ -92,21 +101,28 @@ fn is_still_unhealthy(service: &ServiceStatus, open: &OpenProblem) -> bool {
     })
 }
 
-pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn bad_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let health = service.answers.is_ailing().then(|| service.answers.health())?;
     let bad = service.answers.all().into_iter().filter(ComposeAnswer::is_ailing);
     let parts = bad.filter_map(|it| Some(format!("{} is {}", it.key?.service, it.health)));
     let resolution = format!("`renew why {}` says more", service.name);
-    Some(service.attention(health.name(), Vec::from_iter(parts).join(", "), resolution))
+    Some(service.condition_words(health.name(), Vec::from_iter(parts).join(", "), resolution))
 }
 
 /// The engine has not said how the containers of a release fare.
-pub(super) fn unknown_health(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn unknown_health(
+    service: &ServiceStatus,
+    _: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     let is_unknown = service.record.is_release() && service.answers.health() == Health::Unknown;
-    is_unknown.then(|| service.attention(Health::Unknown.name(), "its health is not known", ""))
+    is_unknown
+        .then(|| service.condition_words(Health::Unknown.name(), "its health is not known", ""))
 }
 
-pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<Attention> {
+pub(super) fn overdue_backups(
+    service: &ServiceStatus,
+    at: &Circumstances<'_>,
+) -> Vec<ConditionWords> {
     let is_seen = seen_now(service, at.status).is_some();
     let last_poll = last_poll(service).filter(|_| !is_seen).unwrap_or(at.status.at);
     let is_overdue = |entry: &&LeftDown| is_overdue(entry, last_poll);
@@ -121,16 +137,16 @@ pub(super) fn overdue_backups(service: &ServiceStatus, at: &Circumstances<'_>) -
              `renew compose {} -- start {member}`",
             service.name
         );
-        found.push(service.attention("backup_overdue", message, resolution).began(*since));
+        found.push(service.condition_words("backup_overdue", message, resolution).began(*since));
     }
     found
 }
 
-pub(super) fn failed_reruns(service: &ServiceStatus, _: &Circumstances<'_>) -> Vec<Attention> {
+pub(super) fn failed_reruns(service: &ServiceStatus, _: &Circumstances<'_>) -> Vec<ConditionWords> {
     let describe = |entry: &LeftDown| {
         let (name, member) = (&service.name, &entry.compose_service);
         let resolution = format!("look at `renew compose {name} -- logs {member}`");
-        service.attention("rerun_failed", entry.describe(), resolution).began(entry.since)
+        service.condition_words("rerun_failed", entry.describe(), resolution).began(entry.since)
     };
     service.record.left_down.iter().filter(|it| it.stopped_by.is_none()).map(describe).collect()
 }
@@ -222,7 +238,7 @@ fn can_wait(outage: &Incident, host: &HostStatus) -> bool {
         || host.live.is_some()
 }
 
-fn describe(service: &ServiceStatus, outage: &Incident) -> Attention {
+fn describe(service: &ServiceStatus, outage: &Incident) -> ConditionWords {
     let name = &service.name;
     let message = format!("{} is down: {}", outage.compose_service, outage.what.describe());
     let resolution = match outage.what {
@@ -232,5 +248,5 @@ fn describe(service: &ServiceStatus, outage: &Incident) -> Attention {
              `renew compose {name} -- up -d`"
         ),
     };
-    Attention { since: outage.at, ..service.attention("down", message, resolution) }
+    ConditionWords { since: outage.at, ..service.condition_words("down", message, resolution) }
 }

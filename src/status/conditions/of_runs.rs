@@ -4,7 +4,7 @@ use chrono::{DateTime, Local, Utc};
 
 use super::circumstances::Circumstances;
 use super::of_containers::is_known_to_run;
-use crate::status::attention::Attention;
+use crate::status::condition_words::ConditionWords;
 use crate::status::service::ServiceStatus;
 use renew_base::problem::Cause;
 use renew_core::decide::answers::WaitsFor;
@@ -16,19 +16,19 @@ use renew_core::state::history::{RunStatus, Sighting};
 use renew_core::state::sites as known_sites;
 use renew_core::state::{OrderStage, Pause};
 
-pub(super) fn overdue(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
-    Some(Attention::from_stored(Some(&service.name), service.overdue.clone()?))
+pub(super) fn overdue(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
+    Some(ConditionWords::from_stored(Some(&service.name), service.overdue.clone()?))
 }
 
-pub(super) fn held(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn held(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let hold = service.record.hold.as_ref()?;
     let message = format!("held on release {}", hold.release);
     let resolution =
         format!("push a fix first; then {}", NextCommand::Follow.advice(&service.name));
-    Some(service.attention("held", message, resolution).began(hold.since))
+    Some(service.condition_words("held", message, resolution).began(hold.since))
 }
 
-pub(super) fn ordered(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn ordered(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let order = service.record.order.as_ref()?;
     let (state, advice) = match order.stage {
         OrderStage::Open => {
@@ -39,10 +39,10 @@ pub(super) fn ordered(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
     };
     let message = format!("{} is ordered, and {state}", order.describe());
     let resolution = format!("the next run goes on with it{advice}");
-    Some(service.attention(Cause::RollbackOpen.key(), message, resolution).began(order.since))
+    Some(service.condition_words(Cause::RollbackOpen.key(), message, resolution).began(order.since))
 }
 
-pub(super) fn paused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn paused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let pause = service.paused.as_ref().filter(|pause| pause.until.is_none())?;
     Some(describe_pause(service, pause, "without an end"))
 }
@@ -50,23 +50,26 @@ pub(super) fn paused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<A
 pub(super) fn paused_for_a_time(
     service: &ServiceStatus,
     _: &Circumstances<'_>,
-) -> Option<Attention> {
+) -> Option<ConditionWords> {
     let pause = service.paused.as_ref().filter(|pause| pause.until.is_some())?;
     Some(describe_pause(service, pause, "for a time"))
 }
 
 /// A change has failed, and is not tried again for now.
-pub(super) fn quarantined(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn quarantined(
+    service: &ServiceStatus,
+    at: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     failure(service, last_run(service).filter(|last| is_quarantined(service, last))?, at)
 }
 
 /// Any other error of the last run.
-pub(super) fn failed(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn failed(service: &ServiceStatus, at: &Circumstances<'_>) -> Option<ConditionWords> {
     failure(service, last_run(service).filter(|last| !is_quarantined(service, last))?, at)
 }
 
 /// A lost site that the error of the last run does not tell of.
-pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let error = last_run(service).and_then(|last| last.error.as_ref());
     let is_told = error.is_some_and(|error| Cause::from_key(&error.reason) == Cause::SiteLost);
     let sites = &service.answers.sites;
@@ -74,17 +77,17 @@ pub(super) fn lost_site(service: &ServiceStatus, _: &Circumstances<'_>) -> Optio
     let problem = known_sites::problem(lost(), &NextCommand::Accept.command(&service.name))?;
     let since = lost().map(|(.., loss)| loss.at).min()?;
     let message = service.record.hide_secrets(&problem.message);
-    Some(service.attention(Cause::SiteLost.key(), message, &problem.resolution).began(since))
+    Some(service.condition_words(Cause::SiteLost.key(), message, &problem.resolution).began(since))
 }
 
-pub(super) fn gate(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn gate(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let last = last_run(service).filter(|it| is_refused(it) && it.gate == Known(Gate::Refused))?;
     let message = "too few of health.peer_urls answer for a change";
     let resolution = "check the other hosts; the next run asks again";
-    Some(service.attention("gate", message, resolution).began(last.since))
+    Some(service.condition_words("gate", message, resolution).began(last.since))
 }
 
-pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let name = &service.name;
     if is_accepted(service) {
         return None;
@@ -98,28 +101,30 @@ pub(super) fn refused(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<
 }
 
 /// A refusal that has its answer, and no run since.
-pub(super) fn accepted(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn accepted(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let resolution = format!("the next run makes it, or `renew sync {}` does now", service.name);
     let found = refusal(service, "a refused change was accepted".to_owned(), resolution);
     found.filter(|_| is_accepted(service))
 }
 
-pub(super) fn approval(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn approval(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let request = service.record.approvals.request.as_ref()?;
     let (changes, advice) = (request.changes.join("; "), request.advice(&service.name));
-    Some(service.attention(Cause::NeedsApproval.key(), changes, advice))
+    Some(service.condition_words(Cause::NeedsApproval.key(), changes, advice))
 }
 
 /// An image that a person has to build.
-pub(super) fn build(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<Attention> {
+pub(super) fn build(service: &ServiceStatus, _: &Circumstances<'_>) -> Option<ConditionWords> {
     let wait = service.waits().iter().find(|it| it.reason == Known(Reason::NeedsBuild))?;
-    Some(service.attention(Reason::NeedsBuild.name(), &wait.detail, ""))
+    Some(service.condition_words(Reason::NeedsBuild.name(), &wait.detail, ""))
 }
 
-fn describe_pause(service: &ServiceStatus, pause: &Pause, length: &str) -> Attention {
+fn describe_pause(service: &ServiceStatus, pause: &Pause, length: &str) -> ConditionWords {
     let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let resolution = NextCommand::Resume.advice(&service.name);
-    service.attention("paused", format!("paused {length}{why}"), resolution).began(pause.since)
+    service
+        .condition_words("paused", format!("paused {length}{why}"), resolution)
+        .began(pause.since)
 }
 
 /// The last run, unless a pause has put it aside.
@@ -134,7 +139,11 @@ fn is_quarantined(service: &ServiceStatus, last: &RunStatus) -> bool {
     is_not_tried && !service.record.quarantine.is_empty()
 }
 
-fn failure(service: &ServiceStatus, last: &RunStatus, at: &Circumstances<'_>) -> Option<Attention> {
+fn failure(
+    service: &ServiceStatus,
+    last: &RunStatus,
+    at: &Circumstances<'_>,
+) -> Option<ConditionWords> {
     // `renew accept` has forgotten the site since.
     let has_lost_site = service.answers.sites.losses().next().is_some();
     let error = last
@@ -144,8 +153,11 @@ fn failure(service: &ServiceStatus, last: &RunStatus, at: &Circumstances<'_>) ->
     // The message is about a container that is gone by now.
     let is_undone = last.result == Known(Outcome::RolledBack);
     let lead = if is_undone { "a change was rolled back: " } else { "" };
-    let mut part =
-        service.attention(&error.reason, format!("{lead}{}", error.message), &error.resolution);
+    let mut part = service.condition_words(
+        &error.reason,
+        format!("{lead}{}", error.message),
+        &error.resolution,
+    );
     if let Some(seen) = seen_after_rollback(service) {
         for ServiceKey { service: member, .. } in &seen.down {
             part.message.push_str(&format!("; {member} is down"));
@@ -168,9 +180,9 @@ fn is_accepted(ServiceStatus { record, answers, .. }: &ServiceStatus) -> bool {
 }
 
 /// Gives these words to the refusal of the last run, if it had one. An error may stand in front of it.
-fn refusal(service: &ServiceStatus, message: String, resolution: String) -> Option<Attention> {
+fn refusal(service: &ServiceStatus, message: String, resolution: String) -> Option<ConditionWords> {
     let last = last_run(service)?;
-    let part = service.attention("refused", message, resolution);
+    let part = service.condition_words("refused", message, resolution);
     if is_refused(last) {
         return (last.gate != Known(Gate::Refused)).then(|| part.began(last.since));
     }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::Kind::{self, *};
 use super::Urgency::{self, CanWait, Decision, Intended, Shown, Unknown, Urgent, Warning};
 use super::kinds::{Finder, TABLE};
-use super::{Attention, Conditions, HostStatus};
+use super::{ConditionWords, Conditions, HostStatus};
 use crate::status::{Live, ServiceStatus};
 use renew_base::problem::{Cause, Problem};
 use renew_core::answers::{Incident, IncidentKind, ServiceSight};
@@ -29,7 +29,7 @@ const LONG_AGO: &str = "1970-01-01T00:00:00Z";
 /// A host with the service `shop`, whose `web` runs as git declares.
 struct Host {
     status: HostStatus,
-    stored_problems: Vec<(Kind, Attention)>,
+    stored_problems: Vec<(Kind, ConditionWords)>,
     engine_error: Option<Problem>,
 }
 
@@ -207,7 +207,7 @@ impl Host {
     }
 
     fn read(&mut self, kind: Kind) {
-        self.stored_problems.push((kind, Attention::new(None, "key", "", "")));
+        self.stored_problems.push((kind, ConditionWords::new(None, "key", "", "")));
     }
 
     /// Sets the last run: a good one, but for these `keys`.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::{Parser, folder, seen};
-use renew_core::state::cache::footprint;
+use renew_core::state::cache::input_set;
 use renew_core::state::events::reported;
 use renew_core::state::images::{manifests, silent_registries};
 use renew_core::state::repository::{clean_tree, commits, local_work};
@@ -25,7 +25,7 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
         "core/state/history.rs",
         "core/decide/named.rs",
         "core/state/storage/file.rs",
-        "core/state/cache/footprint.rs",
+        "core/state/cache/input_set.rs",
         "core/state/pause.rs",
         "core/state/repository/local_work.rs",
         "core/state/images/manifests.rs",
@@ -103,7 +103,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
         reported::load(&state),
         manifests::find::<serde_json::Value>(&state, "key"),
         clean_tree::load(&state, ""),
-        (footprint::load_unchanged(&state, ""), footprint::all(&state).count()),
+        (input_set::load_unchanged(&state, ""), input_set::all(&state).count()),
         known_services::former(&state, Path::new("/srv/renew.json"), &[].into(), &[].into()),
         (commits::head(&state), commits::accepted(&state), commits::first_head(&state)),
     );

@@ -144,7 +144,8 @@ impl Drafted {
 #[test]
 fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
     let mut folders: Vec<String> = (0..60).map(|n| format!("apps/app{n}")).collect();
-    let sealed: Vec<String> = folders[..40].iter().map(|it| format!("{it}/.env.sops")).collect();
+    let encrypted_files: Vec<String> =
+        folders[..40].iter().map(|it| format!("{it}/.env.sops")).collect();
     folders.extend(["apps/_template", "apps/wiki.old", "archive/x"].map(String::from));
     let own_tool = "services:\n  agent:\n    image: me/agent\n    environment: [MY_GIT_URL=x]\n    \
                     volumes:\n      - /var/run/docker.sock:/var/run/docker.sock\n";
@@ -156,7 +157,7 @@ fn sixty_stacks_with_sops_take_ten_lines_and_what_must_not_run_is_left_out() {
         ("apps/app50/secrets.enc", SEALED),
         ("global.env", SEALED),
     ];
-    files.extend(sealed.iter().map(|file| (file.as_str(), SEALED)));
+    files.extend(encrypted_files.iter().map(|file| (file.as_str(), SEALED)));
     let world = repository(&folders.iter().map(String::as_str).collect::<Vec<_>>(), &files);
     let drafted = init(&world, &[]);
     drafted.has(
@@ -230,9 +231,9 @@ fn arcane_is_left_out_and_a_vault_is_called_encrypted() {
 #[test]
 fn of_several_sealed_files_none_is_taken() {
     let files = ["a/attic.enc.env", "a/cellar.enc.env", "a/garage.enc.env", "a/shed.enc.env"];
-    let mut sealed = Vec::from(files.map(|file| (file, SEALED)));
-    sealed.push(("b/attic.enc.env", SEALED));
-    let Drafted { config, said, .. } = init(&repository(&["a", "b"], &sealed), &[]);
+    let mut encrypted_files = Vec::from(files.map(|file| (file, SEALED)));
+    encrypted_files.push(("b/attic.enc.env", SEALED));
+    let Drafted { config, said, .. } = init(&repository(&["a", "b"], &encrypted_files), &[]);
     let services = config["services"].as_array().unwrap().iter();
     let chosen = Vec::from_iter(services.filter(|it| !it["encrypted_env"].is_null()));
     assert!(config["defaults"]["encrypted_env"].is_null(), "{config}");

@@ -246,7 +246,7 @@ causes! {
         /// A dependent with `restart: true` [is recreated after an overlap](start-first.md#a-proxy-that-restarts).
         RestartsProxy = "restarts_proxy" in Warning: "If it is the proxy, remove `restart: true`.";
         /// A container gets a [file of sops](secrets.md#encrypted-files) as ciphertext.
-        SealedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
+        EncryptedFile = "sealed_file" in Warning: "Set `decrypt_files`, unless the program decrypts the file itself.";
         /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
         UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
         /// This compose [accepts a key and does not act on it](rules/refusals.md#keys-that-compose-ignores), or the file has `jobs`.

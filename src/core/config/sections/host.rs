@@ -81,7 +81,7 @@ pub fn read_repo(reader: &mut Reader, config_dir: &Path) -> Repo {
             .flag("repo.fast_forward_only")
             .unwrap_or(allowed_signers.is_some()),
         allowed_signers,
-        submodules: reader.flag_or_preset("repo.submodules"),
+        submodules: reader.flag_or_default("repo.submodules"),
         splay: reader.duration("repo.splay"),
     }
 }
@@ -162,7 +162,7 @@ pub fn read_heartbeat(reader: &mut Reader) -> Option<Heartbeat> {
 pub fn read_retention(reader: &mut Reader) -> Retention {
     Retention {
         age: reader.duration("retention.age"),
-        count: usize::try_from(reader.count_or_preset("retention.count")).unwrap_or(usize::MAX),
+        count: usize::try_from(reader.count_or_default("retention.count")).unwrap_or(usize::MAX),
         bytes: reader.size("retention.bytes"),
     }
 }

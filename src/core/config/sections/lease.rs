@@ -31,7 +31,7 @@ pub fn read(reader: &mut Reader, config_dir: &Path) -> Option<Lease> {
     let url = reader.optional("lease.url", LeaseUrl::parse);
     let group = reader.optional("lease.group", lease::group).unwrap_or_default();
     let id = reader.optional("lease.id", lease::id);
-    let slots = usize::try_from(reader.count_or_preset("lease.slots")).unwrap_or(1);
+    let slots = usize::try_from(reader.count_or_default("lease.slots")).unwrap_or(1);
     let timeout = reader.duration("lease.timeout");
     let [ca_file, cert_file, key_file] = ["lease.ca_file", "lease.cert_file", "lease.key_file"]
         .map(|key| reader.optional(key, |text| path::on_host(config_dir, text)));

@@ -55,8 +55,8 @@ impl Listen {
 pub fn read(reader: &mut Reader, dir: &Path) -> Option<Listen> {
     let address = reader.optional("listen.address", address);
     let secret_file = reader.optional("listen.secret_file", |text| path::on_host(dir, text));
-    let metrics = reader.flag_or_preset("listen.metrics");
-    let page = reader.flag_or_preset("listen.page");
+    let metrics = reader.flag_or_default("listen.metrics");
+    let page = reader.flag_or_default("listen.page");
     let uses = [("listen.secret_file", true), ("listen.metrics", metrics), ("listen.page", page)];
     let first_use = uses.iter().find_map(|(key, is_on)| reader.find(key).filter(|_| *is_on));
     match (reader.find("listen.address"), first_use) {

@@ -132,7 +132,7 @@ pub(in crate::config) fn read(reader: &mut Reader, config_dir: &Path) -> Vec<Not
 
 fn read_receiver(entry: Found, outer: &mut Reader, dir: &Path) -> Option<Notify> {
     let mut reader = Reader::of_entry(entry, None, "notify[].", outer.sink);
-    let allows_http = reader.flag_or_preset("allow_http");
+    let allows_http = reader.flag_or_default("allow_http");
     let notify = Notify {
         allows_http,
         kind: reader.text("kind", NotifyKind::parse),

@@ -165,7 +165,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{EffectivePolicy, Heal, Method, OnFailure, RecreateOn};
-    use crate::config::field_type::Preset;
+    use crate::config::field_type::DefaultValue;
     use crate::config::{Service, fields, parse};
 
     fn service(mut entry: Value) -> Service {
@@ -181,9 +181,9 @@ mod tests {
         for field in fields::FIELDS.iter() {
             if let Some(key) = field.path.strip_prefix("services[].per_service.*.")
                 && let Some(of_service) = fields::find(&format!("services[].{key}"))
-                && let Preset::Is(text) = of_service.preset
+                && let DefaultValue::Is(text) = of_service.default_value
             {
-                entry[key] = field.kind.preset_json(text);
+                entry[key] = field.kind.default_json(text);
             }
         }
         // A live snapshot is what an unwritten `snapshot` means, so no value in the table can say it.

@@ -9,7 +9,7 @@ use renew_base::problem::Cause;
 pub(super) fn read_schedule(reader: &mut Reader) -> Option<Schedule> {
     match reader.find("schedule") {
         Some(_) => read_schedule_at(reader, "schedule"),
-        None => parse_schedule(reader.preset("schedule")).ok(),
+        None => parse_schedule(reader.default_value("schedule")).ok(),
     }
 }
 

@@ -48,7 +48,7 @@ pub struct SelfUpdate {
 pub fn read(reader: &mut Reader) -> SelfUpdate {
     let method = reader.text("self_update.method", UpdateMethod::parse);
     let settings = SelfUpdate {
-        enabled: reader.flag_or_preset("self_update.enabled"),
+        enabled: reader.flag_or_default("self_update.enabled"),
         interval: reader.duration("self_update.interval"),
         source: reader.optional("self_update.source", |text| source(text, method)),
         url: reader.optional("self_update.url", template).unwrap_or_default(),
@@ -58,8 +58,8 @@ pub fn read(reader: &mut Reader) -> SelfUpdate {
         mode: reader.text("self_update.mode", UpdateMode::parse),
         windows: reader.set("self_update.windows", window::parse).unwrap_or_default(),
         splay: reader.duration("self_update.splay"),
-        from_push: reader.flag_or_preset("self_update.from_push"),
-        own_stack: reader.flag_or_preset("self_update.own_stack"),
+        from_push: reader.flag_or_default("self_update.from_push"),
+        own_stack: reader.flag_or_default("self_update.own_stack"),
         supervised: reader.flag("self_update.supervised"),
     };
     let installs = settings.from_push || settings.enabled && settings.mode == UpdateMode::Apply;

@@ -330,7 +330,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
     let schedule = read_schedule(reader);
     let usable = schedule.is_some();
     // Go on with the default after a bad schedule, so that other errors are reported too.
-    let schedule = schedule.or_else(|| Schedule::parse(reader.preset("schedule")).ok())?;
+    let schedule = schedule.or_else(|| Schedule::parse(reader.default_value("schedule")).ok())?;
     let wanted_data = snapshot::Wanted::read(reader);
     let copies_all_data =
         wanted_data.as_ref().map_or(Some(Method::Live), snapshot::Wanted::method_for_all);
@@ -355,7 +355,7 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         env_check_every: reader.duration("env_check_every"),
         variable_files: reader.set("variable_files", path::of_variables).unwrap_or_default(),
         decrypt_command: reader.command("decrypt_command").unwrap_or_default(),
-        decrypt_files: reader.flag_or_preset("decrypt_files"),
+        decrypt_files: reader.flag_or_default("decrypt_files"),
         encrypted_env: reader.optional("encrypted_env", path::file_name),
         compose_project_name: reader.optional("compose_project_name", parse_project),
         image_check_every: reader.duration("image_check_every"),
@@ -376,8 +376,8 @@ pub fn read_policy_only(reader: &mut Reader, config_dir: &Path) -> Option<Servic
         pre_script: None,
         clean_script: None,
         contained: read_contained(reader),
-        prune_images: reader.flag_or_preset("prune_images"),
-        keep_releases: usize::try_from(reader.count_or_preset("keep_releases")).unwrap_or(1),
+        prune_images: reader.flag_or_default("prune_images"),
+        keep_releases: usize::try_from(reader.count_or_default("keep_releases")).unwrap_or(1),
         timeouts: Timeouts {
             git: reader.duration("timeouts.git"),
             pull: reader.duration("timeouts.pull"),
@@ -463,8 +463,8 @@ fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
 
 fn read_health(reader: &mut Reader) -> Health {
     let peer_urls = reader.set("health.peer_urls", HttpUrl::parse_peer).unwrap_or_default();
-    let preset = u64::from(!peer_urls.is_empty());
-    let required = reader.count("health.peers_required").unwrap_or(preset);
+    let default_value = u64::from(!peer_urls.is_empty());
+    let required = reader.count("health.peers_required").unwrap_or(default_value);
     Health {
         local_url: reader.optional("health.local_url", HttpUrl::parse_endpoint),
         peers_required: usize::try_from(required).unwrap_or(usize::MAX),

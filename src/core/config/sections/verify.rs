@@ -50,6 +50,6 @@ pub(super) fn read(reader: &mut Reader) -> Verify {
         probation: reader.duration("verify.probation"),
         ports: Check::Unwritten.or_written(reader.flag("verify.ports")),
         sites: Check::Unwritten.or_written(reader.flag("verify.sites")),
-        watches_sites: reader.flag_or_preset("verify.watch_sites"),
+        watches_sites: reader.flag_or_default("verify.watch_sites"),
     }
 }

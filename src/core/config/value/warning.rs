@@ -32,7 +32,7 @@ const OF_SERVICES: &[Cause] = &[
     Cause::ExposesRepository, Cause::LeaseTaken, Cause::NoEffect, Cause::OverrideUnlisted,
     Cause::PeerDown, Cause::PrivilegesUnknown, Cause::QuorumUnreachable, Cause::SharedProject,
     Cause::StateMounted, Cause::StopsFirst, Cause::UnsetVariable, Cause::UnusedPrivilege,
-    Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::SealedFile,
+    Cause::WindowMissed, Cause::SnapshotWithPeers, Cause::RestartsProxy, Cause::EncryptedFile,
     Cause::OwnStack, Cause::PathUnseen, Cause::StartsByHand, Cause::PortsUnseen, Cause::Unchecked,
     Cause::UnresolvedReference, Cause::KeyIgnored, Cause::NetworkForeign, Cause::StaysUnhealthy,
     Cause::SiteSilent, Cause::RouterTaken, Cause::SiteUnchecked,

@@ -377,7 +377,7 @@ impl Reason {
     }
 
     /// Returns true if the mode, a window or a back-off keeps a change from being made.
-    pub fn is_withheld_by_policy(self) -> bool {
+    pub fn is_kept_back_by_policy(self) -> bool {
         matches!(self.group(), Group::Observed | Group::Deferred)
     }
 

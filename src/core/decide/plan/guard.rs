@@ -1,15 +1,15 @@
 //! The data guard: refuses changes that could lose data or take part of a stack down, until an
 //! operator accepts them. It adds actions only to carry out an accepted change.
 
-mod danger;
-mod dangers;
+mod refusal;
+mod refusals;
 mod removal;
 mod renamed;
 mod unmounted;
 
-pub use danger::{Danger, DangerKind};
-pub use dangers::{changed_topology, dangers, exposing};
-pub use dangers::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
+pub use refusal::{Refusal, RefusalKind};
+pub use refusals::{changed_topology, exposing, refusals};
+pub use refusals::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
 pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};
@@ -28,18 +28,18 @@ pub fn guard(
     memory: &Memory,
     observed: &Observed,
 ) -> Vec<Action> {
-    let (accepted, open): (Vec<Danger>, Vec<Danger>) = dangers(desired, memory, observed)
+    let (accepted, open): (Vec<Refusal>, Vec<Refusal>) = refusals(desired, memory, observed)
         .into_iter()
-        .partition(|danger| memory.accepted.contains(&danger.fingerprint));
-    for network in accepted.iter().filter(|danger| danger.kind == DangerKind::Network) {
+        .partition(|refusal| memory.accepted.contains(&refusal.fingerprint));
+    for network in accepted.iter().filter(|refusal| refusal.kind == RefusalKind::Network) {
         take_along(&mut actions, network, desired);
     }
-    for unlike in accepted.iter().filter(|danger| danger.kind == DangerKind::MadeOtherwise) {
+    for unlike in accepted.iter().filter(|refusal| refusal.kind == RefusalKind::MadeOtherwise) {
         make_as_declared(&mut actions, unlike);
     }
     for action in &mut actions {
-        let caused: Vec<&Danger> =
-            open.iter().filter(|danger| danger.is_caused_by(action)).collect();
+        let caused: Vec<&Refusal> =
+            open.iter().filter(|refusal| refusal.is_caused_by(action)).collect();
         if !caused.is_empty() {
             let up_again = started_as_it_was(action, desired, memory, observed);
             refuse(action, caused[0], &describe(&caused), &resolution(&caused, &desired.service));
@@ -49,18 +49,23 @@ pub fn guard(
             }
         }
     }
-    for network in accepted.iter().filter(|danger| danger.kind == DangerKind::Network) {
+    for network in accepted.iter().filter(|refusal| refusal.kind == RefusalKind::Network) {
         all_or_none(&mut actions, network, desired, observed);
     }
     actions
 }
 
-/// Refuses the actions that cause one of some `dangers` that were found outside the planner, unless
+/// Refuses the actions that cause one of some `refusals` that were found outside the planner, unless
 /// that is accepted.
-pub fn refuse_for(actions: &mut [Action], dangers: &[Danger], desired: &Desired, memory: &Memory) {
-    let open = dangers.iter().filter(|danger| !memory.accepted.contains(&danger.fingerprint));
+pub fn refuse_for(
+    actions: &mut [Action],
+    refusals: &[Refusal],
+    desired: &Desired,
+    memory: &Memory,
+) {
+    let open = refusals.iter().filter(|refusal| !memory.accepted.contains(&refusal.fingerprint));
     for action in actions {
-        let caused = Vec::from_iter(open.clone().filter(|danger| danger.is_caused_by(action)));
+        let caused = Vec::from_iter(open.clone().filter(|refusal| refusal.is_caused_by(action)));
         if let Some(first) = caused.first() {
             refuse(action, first, &describe(&caused), &resolution(&caused, &desired.service));
         }
@@ -78,9 +83,9 @@ pub fn keep_whole(
     if memory.accepted.is_empty() {
         return actions;
     }
-    let mut networks = dangers(desired, memory, observed);
-    networks.retain(|danger| {
-        danger.kind == DangerKind::Network && memory.accepted.contains(&danger.fingerprint)
+    let mut networks = refusals(desired, memory, observed);
+    networks.retain(|refusal| {
+        refusal.kind == RefusalKind::Network && memory.accepted.contains(&refusal.fingerprint)
     });
     for network in &networks {
         let wanted = actions.clone();
@@ -116,14 +121,14 @@ fn started_as_it_was(
 }
 
 /// Returns true if the plan starts old containers in place of a refused change.
-pub fn withholds(
+pub fn keeps_back(
     actions: &[Action],
     desired: &Desired,
     memory: &Memory,
     observed: &Observed,
 ) -> bool {
-    let mut open = dangers(desired, memory, observed);
-    open.retain(|danger| !memory.accepted.contains(&danger.fingerprint));
+    let mut open = refusals(desired, memory, observed);
+    open.retain(|refusal| !memory.accepted.contains(&refusal.fingerprint));
     if open.is_empty() {
         return false;
     }
@@ -131,50 +136,50 @@ pub fn withholds(
         let key = wanted.key();
         // Another directory and other mounts refuse healing too, which the current release does.
         let is_at_stake = |kind| match kind {
-            DangerKind::ProjectMismatch => wanted.follows(),
-            DangerKind::MountMoved => wanted.step != Step::Start,
+            RefusalKind::ProjectMismatch => wanted.follows(),
+            RefusalKind::MountMoved => wanted.step != Step::Start,
             _ => true,
         };
-        open.iter().any(|danger| is_at_stake(danger.kind) && danger.is_caused_by(wanted))
+        open.iter().any(|refusal| is_at_stake(refusal.kind) && refusal.is_caused_by(wanted))
             && actions.iter().any(|action| action.belongs_to(&key) && action.step == Step::Start)
     })
 }
 
-fn refuse(action: &mut Action, danger: &Danger, why: &str, resolution: &str) {
+fn refuse(action: &mut Action, refusal: &Refusal, why: &str, resolution: &str) {
     let detail = format!("{why}; {}{resolution}", action.wanted());
-    action.explain(Gist::Obstacle(danger.kind.name().to_owned()), detail);
+    action.explain(Gist::Obstacle(refusal.kind.name().to_owned()), detail);
     action.cancel(Reason::Refused);
 }
 
 /// Describes the dangers in one line, naming each kind once.
-fn describe(dangers: &[&Danger]) -> String {
+fn describe(refusals: &[&Refusal]) -> String {
     let mut text = String::new();
     let mut last = None;
-    for danger in dangers {
+    for refusal in refusals {
         if !text.is_empty() {
             text.push_str("; ");
         }
-        if last != Some(danger.kind.name()) {
-            text.push_str(&format!("{}: ", danger.kind.name()));
+        if last != Some(refusal.kind.name()) {
+            text.push_str(&format!("{}: ", refusal.kind.name()));
         }
-        last = Some(danger.kind.name());
-        text.push_str(&danger.description);
+        last = Some(refusal.kind.name());
+        text.push_str(&refusal.description);
     }
     text
 }
 
-fn resolution(dangers: &[&Danger], service: &str) -> String {
-    let mut ways: Vec<&str> = dangers.iter().map(|danger| danger.way_out.as_str()).collect();
+fn resolution(refusals: &[&Refusal], service: &str) -> String {
+    let mut ways: Vec<&str> = refusals.iter().map(|refusal| refusal.way_out.as_str()).collect();
     ways.dedup();
     let ways = ways.join("; ");
-    match dangers.iter().any(|danger| danger.kind != DangerKind::NotAllowed) {
+    match refusals.iter().any(|refusal| refusal.kind != RefusalKind::NotAllowed) {
         true => format!("; {ways}, then {}", NextCommand::Accept.command(service)),
         false => format!("; {ways}"),
     }
 }
 
 /// Recreates every compose service on a network whose change was accepted, even those without drift.
-fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
+fn take_along(actions: &mut [Action], network: &Refusal, desired: &Desired) {
     for action in actions.iter_mut().filter(|action| is_on(action, network, desired)) {
         if action.starts_again() || (action.reason.is_in_sync() && action.image.running.is_some()) {
             action.step = Step::Recreate;
@@ -186,7 +191,7 @@ fn take_along(actions: &mut [Action], network: &Danger, desired: &Desired) {
 }
 
 /// Recreates adopted containers that differ from git, once accepted, even if git did not change.
-fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
+fn make_as_declared(actions: &mut [Action], unlike: &Refusal) {
     for action in actions {
         if action.project == unlike.project
             && unlike.services.contains(&action.compose_service)
@@ -201,7 +206,7 @@ fn make_as_declared(actions: &mut [Action], unlike: &Danger) {
 
 /// Refuses the whole change of a network if a running compose service on it cannot be recreated,
 /// because the old network could not be removed. One in maintenance needs that network to start again.
-fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, observed: &Observed) {
+fn all_or_none(actions: &mut [Action], network: &Refusal, desired: &Desired, observed: &Observed) {
     let staying = actions.iter().find(|action| {
         is_on(action, network, desired)
             && action.step == Step::Nothing
@@ -219,7 +224,7 @@ fn all_or_none(actions: &mut [Action], network: &Danger, desired: &Desired, obse
     }
 }
 
-fn is_on(action: &Action, network: &Danger, desired: &Desired) -> bool {
+fn is_on(action: &Action, network: &Refusal, desired: &Desired) -> bool {
     let key = action.key();
     let mut declared = desired.stacks.iter().filter_map(|stack| stack.service(&key));
     declared.any(|service| network.is_about_any(&service.networks))

@@ -33,7 +33,7 @@ pub use dependents::{settle, together};
 pub use draft::{spared_orphans, wanted};
 pub use gist::{BACK, Gist, networks as networks_in_words};
 pub use guard::{
-    Danger, DangerKind, changed_topology, dangers, exposing, keep_whole, stay_as_one, withholds,
+    Refusal, RefusalKind, changed_topology, exposing, keep_whole, keeps_back, refusals, stay_as_one,
 };
 pub use guard::{is_mismatch_of, moves_mount_of, once_used, refuse_for, topology_fingerprint};
 pub use key::ServiceKey;
@@ -50,8 +50,8 @@ pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
-    DesiredStack, ImageFact, KeptImage, KeptUntil, Memory, Observed, ProjectMemory, Registry,
-    Renamed, SealedSecret, ServiceMemory,
+    DesiredStack, EncryptedSecret, ImageFact, KeptImage, KeptUntil, Memory, Observed,
+    ProjectMemory, Registry, Renamed, ServiceMemory,
 };
 pub use unmounted::UnmountedData;
 pub use unmounted::{Database, DatabaseFormat};

@@ -41,7 +41,7 @@ pub(super) fn service() -> DesiredService {
 
 pub(super) fn world() -> World {
     let stack = DesiredStack {
-        sealed: Vec::new(),
+        encrypted_files: Vec::new(),
         project: "p".into(),
         services: BTreeMap::from([("s".to_owned(), service())]),
         topology: BTreeMap::from([(Resource::Network("default".into()), "n".to_owned())]),

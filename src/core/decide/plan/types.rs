@@ -131,12 +131,12 @@ pub struct DesiredStack {
     /// The compose services in which an unset variable leaves a mount path or a password blank.
     pub blanks: BTreeMap<String, Blanks>,
     /// The secrets that compose services would newly get as ciphertext.
-    pub sealed: Vec<SealedSecret>,
+    pub encrypted_files: Vec<EncryptedSecret>,
 }
 
 /// A file of sops that a compose service would newly get as a secret.
 #[derive(Debug, Clone)]
-pub struct SealedSecret {
+pub struct EncryptedSecret {
     /// The compose service.
     pub service: String,
     /// The path of the file in the repository.
@@ -155,7 +155,7 @@ pub struct Blanks {
     /// The compose services that depend on it, directly or not.
     pub dependents: BTreeSet<String>,
     /// A sentence on the encrypted file that should have the variables, if there is one.
-    pub sealed_env: Option<String>,
+    pub encrypted_env_advice: Option<String>,
 }
 
 impl DesiredStack {
@@ -199,7 +199,7 @@ pub struct DesiredService {
 pub struct Memory {
     /// By compose project.
     pub projects: BTreeMap<String, ProjectMemory>,
-    /// Fingerprints of the dangers that an operator accepted, see [`super::Danger`].
+    /// Fingerprints of the refusals that an operator accepted, see [`super::Refusal`].
     pub accepted: BTreeSet<String>,
 }
 
@@ -427,7 +427,7 @@ pub struct ImageFact {
     /// The result of the comparison with the registry.
     pub registry: Registry,
     /// The digest that the registry reported for the reference.
-    pub meant: Option<String>,
+    pub announced_digest: Option<String>,
     /// The `VOLUME` paths of the image; `None` unless they were looked up.
     pub volumes: Option<BTreeSet<String>>,
     /// The `VOLUME` paths of the other images that it is to replace, by compose service.

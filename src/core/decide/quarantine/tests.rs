@@ -66,7 +66,7 @@ fn world() -> World {
         local_id: Some("i1".to_owned()),
         digests: ["web@d1".to_owned()].into(),
         registry: Registry::Same,
-        meant: Some("web@d1".to_owned()),
+        announced_digest: Some("web@d1".to_owned()),
         ..ImageFact::default()
     };
     let with = QuarantinedTarget { with: Some(key("web")), ..failed("d2") };
@@ -110,7 +110,7 @@ fn only_another_target_lifts_a_quarantine() {
             "another image there",
             |w| {
                 w.image().registry = Registry::Newer;
-                w.image().meant = Some("web@d2".into());
+                w.image().announced_digest = Some("web@d2".into());
             },
             "",
         ),
@@ -127,7 +127,7 @@ fn only_another_target_lifts_a_quarantine() {
             "and nobody answers",
             |w| {
                 w.image().local_id = None;
-                w.image().meant = None;
+                w.image().announced_digest = None;
             },
             "db web",
         ),
@@ -135,7 +135,7 @@ fn only_another_target_lifts_a_quarantine() {
             "and another is there now",
             |w| {
                 w.image().local_id = None;
-                w.image().meant = Some("web@d2".into());
+                w.image().announced_digest = Some("web@d2".into());
             },
             "",
         ),
@@ -162,7 +162,8 @@ fn only_another_target_lifts_a_quarantine() {
 
 #[test]
 fn another_tag_is_tried_unless_it_is_known_to_name_the_failed_image() {
-    let on_its_registry = ImageFact { meant: Some("web@d1".to_owned()), ..ImageFact::default() };
+    let on_its_registry =
+        ImageFact { announced_digest: Some("web@d1".to_owned()), ..ImageFact::default() };
     let here = ImageFact { local_id: Some("i1".to_owned()), ..ImageFact::default() };
     // The image of the new tag, the id of the failed one, and whether `web` waits.
     for (image, failed_id, expected) in [

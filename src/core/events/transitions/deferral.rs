@@ -2,7 +2,7 @@
 
 use crate::decide::outcome::Outcome;
 use crate::decide::plan::Reason;
-use crate::events::condition::Lasting;
+use crate::events::condition::LastingProblem;
 use crate::events::event::RunEvent;
 use crate::events::line::EventName;
 use crate::state::StoredKey::Known;
@@ -10,7 +10,7 @@ use renew_base::problem::Cause;
 
 /// Returns `None` if there are none. A hold is left out: its operator knows of it. So is renew's own
 /// stack while it is only observed, which `status` warns of.
-pub(super) fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
+pub(super) fn deferral(run: &RunEvent<'_>) -> Option<LastingProblem> {
     if !matches!(run.result, Outcome::Deferred | Outcome::Observed) {
         return None;
     }
@@ -26,5 +26,5 @@ pub(super) fn deferral(run: &RunEvent<'_>) -> Option<Lasting> {
     });
     let message = format!("{} pending: {}", waits.len(), waits.collect::<Vec<_>>().join("; "));
     let advice = format!("see `renew plan {}`", run.service);
-    Some(Lasting::new(EventName::Deferred, run.result.name(), &message, &advice))
+    Some(LastingProblem::new(EventName::Deferred, run.result.name(), &message, &advice))
 }

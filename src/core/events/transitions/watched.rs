@@ -4,7 +4,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::News;
-use crate::events::condition::Lasting;
+use crate::events::condition::LastingProblem;
 use crate::events::disks::Disk;
 use crate::events::line::{EventLine, EventName};
 use crate::events::title::Ending;
@@ -18,7 +18,7 @@ const WELL_FOR: TimeDelta = TimeDelta::minutes(10);
 #[derive(Debug)]
 pub enum Checks {
     /// A container has stayed unhealthy, and nothing excuses it.
-    Failed(Lasting),
+    Failed(LastingProblem),
     /// One is unhealthy, but that is known or no reason for a notice yet.
     Failing,
     /// None is, and one has no result yet.
@@ -35,7 +35,7 @@ pub enum Checks {
 #[derive(Debug)]
 pub struct SiteGroup {
     /// The problem of those that are still lost.
-    pub lost: Option<Lasting>,
+    pub lost: Option<LastingProblem>,
     /// The service of all those, if they have one.
     pub service: Option<String>,
     /// The time at which the last of the others answered again.
@@ -100,7 +100,7 @@ impl News<'_> {
     }
 
     /// Takes note of the `overdue` stops of a service.
-    pub(in crate::events) fn stops(&mut self, service: &str, overdue: Option<&Lasting>) {
+    pub(in crate::events) fn stops(&mut self, service: &str, overdue: Option<&LastingProblem>) {
         let concern = Concern::of_stops(service);
         match overdue {
             Some(_) if self.open.iter().any(|it| it.concern == concern) => self.repeat(&concern),
@@ -137,7 +137,7 @@ impl News<'_> {
         }
     }
 
-    fn begin(&mut self, concern: Concern, found: &Lasting, title: &str) {
+    fn begin(&mut self, concern: Concern, found: &LastingProblem, title: &str) {
         self.set(concern, Some(found));
         if let Some(line) = self.lines.last_mut() {
             line.title = Some(title.to_owned());

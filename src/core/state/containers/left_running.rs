@@ -24,8 +24,8 @@ pub struct LeftRunning {
     /// The paths of the repository that they mount.
     pub mounted: BTreeSet<String>,
     /// The decrypted files in the state directory that they may mount.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub opened: BTreeSet<PathBuf>,
+    #[serde(rename = "opened", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub decrypted_files: BTreeSet<PathBuf>,
     /// Says what is left, and why.
     pub message: String,
     /// The command that removes it.

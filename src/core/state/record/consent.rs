@@ -12,7 +12,7 @@ use crate::decide::plan::{Action, Reason};
 #[serde(default)]
 pub struct Consent {
     pub request: Option<ConsentRequest>,
-    /// A hash of each danger that the request is for, with what it says about the data.
+    /// A hash of each refusal that the request is for, with what it says about the data.
     pub stakes: BTreeSet<String>,
     pub given: Option<GivenConsent>,
     /// The number of consents that were used or have lapsed. It is part of each ID.
@@ -41,7 +41,8 @@ pub struct GivenConsent {
     /// Those of its request.
     pub stakes: BTreeSet<String>,
     /// Its share of the record's accepted fingerprints.
-    pub dangers: BTreeSet<String>,
+    #[serde(rename = "dangers")]
+    pub refusals: BTreeSet<String>,
 }
 
 impl Consent {

@@ -37,7 +37,7 @@ pub struct Head {
     pub unnamed: Vec<Unnamed>,
     /// The services of this host at this commit.
     pub services: BTreeMap<String, HeadService>,
-    /// The footprints from other trees that are the same in this one.
+    /// The input sets from other trees that are the same in this one.
     pub unchanged: BTreeSet<String>,
 }
 
@@ -54,7 +54,7 @@ pub struct Unnamed {
 pub struct HeadService {
     #[serde(rename = "duty")]
     pub mode: ServiceMode,
-    /// A hash of what the commit decides about it outside the footprints of its stacks: which compose
+    /// A hash of what the commit decides about it outside the input sets of its stacks: which compose
     /// files it has, and its settings.
     pub layout: String,
 }
@@ -115,7 +115,7 @@ impl Head {
         let basis = compared.basis.as_ref().zip(self.services.get(service));
         compared.tree == self.tree
             || basis.is_some_and(|(basis, now)| {
-                basis.layout == now.layout && basis.footprints.is_subset(&self.unchanged)
+                basis.layout == now.layout && basis.input_sets.is_subset(&self.unchanged)
             })
     }
 }

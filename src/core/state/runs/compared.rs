@@ -67,8 +67,8 @@ pub struct Compared {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub written_files: BTreeSet<String>,
     /// The files that `git_wins` lists.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub ceded_files: BTreeSet<String>,
+    #[serde(rename = "ceded_files", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub git_wins_files: BTreeSet<String>,
     /// A hash of what git declares for each compose service that is only observed and differs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed_targets: Vec<(ServiceKey, String)>,
@@ -88,7 +88,8 @@ pub struct Compared {
 pub struct Basis {
     /// As the head has it for the service.
     pub layout: String,
-    pub footprints: BTreeSet<String>,
+    #[serde(rename = "footprints")]
+    pub input_sets: BTreeSet<String>,
 }
 
 /// One compose service against git.

@@ -100,7 +100,7 @@ impl<'a> Aging<'a> {
             };
             // Note since when the tag has had its digest. Without an answer from the registry the
             // earlier note stays, unless the registry says that the tag is gone.
-            let mut seen = match &fact.meant {
+            let mut seen = match &fact.announced_digest {
                 Some(digest) => Some(SeenTag::after(earlier_tags.get(reference), digest, now)),
                 None => earlier_tags.get(reference).filter(|_| !is_deleted()).cloned(),
             };
@@ -126,7 +126,7 @@ impl<'a> Aging<'a> {
                 }
             }
             // Note since when any compose service has been waiting for this tag.
-            if let Some(seen) = seen.as_mut().filter(|_| fact.meant.is_some()) {
+            if let Some(seen) = seen.as_mut().filter(|_| fact.announced_digest.is_some()) {
                 let waits = fact.kept.values().any(|kept| matches!(kept.until, KeptUntil::Aged(_)));
                 seen.awaited_since = seen.awaited_since.or(Some(now)).filter(|_| waits);
             }

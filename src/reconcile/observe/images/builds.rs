@@ -94,7 +94,7 @@ pub fn names_here(base: &ImageFact) -> BTreeSet<String> {
     match (&base.build, &base.local_id) {
         (Some(BuildFact { image_id: Some(id), .. }), _) => BTreeSet::from([id.clone()]),
         (_, Some(id)) => base.digests.iter().chain([id]).cloned().collect(),
-        (_, None) => base.meant.iter().cloned().collect(),
+        (_, None) => base.announced_digest.iter().cloned().collect(),
     }
 }
 
@@ -113,7 +113,7 @@ fn wanted_bases(
             // renew has yet to build this base, so the hash of its sources stands in for its id.
             (Some(build), _) if build.image_id.is_none() => BTreeSet::from([build.key.clone()]),
             // The tag of the base has moved, so the build would get the registry's digest.
-            (None, Registry::Newer) => base.meant.iter().cloned().collect(),
+            (None, Registry::Newer) => base.announced_digest.iter().cloned().collect(),
             _ => names_here(&base),
         };
         bases.insert(name.clone(), names);

@@ -17,7 +17,7 @@ use crate::run::scope::RunScope;
 use crate::run::targets::settled::is_refused_elsewhere;
 use renew_base::problem::Problem;
 use renew_core::decide::effective_version::{Waiter, Why};
-use renew_core::decide::plan::{Action, DangerKind, Memory, Reason, ServiceKey, Step, dangers};
+use renew_core::decide::plan::{Action, Memory, Reason, RefusalKind, ServiceKey, Step, refusals};
 use renew_core::state::Record;
 
 /// Finds the compose services that are down and cannot follow git, and plans to heal them. Those
@@ -135,13 +135,15 @@ fn is_on_torn_file(Plan { observation, .. }: &Plan, key: &ServiceKey) -> bool {
 fn is_refused_its_content(plan: &Plan, action: &Action) -> bool {
     let Plan { target, observation, .. } = plan;
     action.reason == Reason::Refused
-        && dangers(&target.desired, &Memory::default(), &observation.observed).iter().any(
-            |danger| {
+        && refusals(&target.desired, &Memory::default(), &observation.observed).iter().any(
+            |refusal| {
                 matches!(
-                    danger.kind,
-                    DangerKind::VolumeMoved | DangerKind::SealedSecret | DangerKind::SealedInPlace
-                ) && danger.project == action.project
-                    && danger.services.contains(&action.compose_service)
+                    refusal.kind,
+                    RefusalKind::VolumeMoved
+                        | RefusalKind::EncryptedSecret
+                        | RefusalKind::EncryptedInPlace
+                ) && refusal.project == action.project
+                    && refusal.services.contains(&action.compose_service)
             },
         )
 }

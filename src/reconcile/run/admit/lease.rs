@@ -16,7 +16,7 @@ use crate::run::comparison::Comparison;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use renew_base::problem::{Cause, Problem, Trouble};
-use renew_clients::lease::{Slot, SlotOutlook, TURN_MAX};
+use renew_clients::lease::{Slot, SlotForecast, TURN_MAX};
 use renew_core::config::LeaseUrl;
 use renew_core::decide::effective_version::{Waiter, Why};
 use renew_core::decide::plan::{Action, Gist, Reason, ServiceKey, Step};
@@ -58,7 +58,7 @@ pub fn take(
 
 /// Predicts [`take`] for a preview. The plan is not cut down if the slot is taken, because the same
 /// push may first reach the host that holds the slot, and free it.
-pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotOutlook, Problem> {
+pub fn foresee(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<SlotForecast, Problem> {
     let acting = under_slot(plan, record, &[]);
     let mut forecast = slot(scope).foresee(acting.is_some())?;
     // A service that is down changes without a slot if the server cannot be asked.

@@ -158,9 +158,9 @@ fn lacking_consent(
     record: &Record,
 ) -> Result<Option<Problem>, Problem> {
     let mut open = written_files::of_order(scope, &plan.target, record)?;
-    open.retain(|danger| !record.accepted.contains(&danger.fingerprint));
+    open.retain(|refusal| !record.accepted.contains(&refusal.fingerprint));
     let Some(first) = open.first() else { return Ok(None) };
-    let files = Vec::from_iter(open.iter().map(|danger| danger.description.clone()));
+    let files = Vec::from_iter(open.iter().map(|refusal| refusal.description.clone()));
     Ok(Some(Problem::setup(
         Cause::UntrackedInTheWay,
         format!("{}, and the releases differ in nothing else", join_first(&files, "; ")),

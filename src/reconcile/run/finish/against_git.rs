@@ -40,7 +40,7 @@ use renew_core::decide::effective_version::{Decision, Why};
 use renew_core::decide::outcome::Gate;
 use renew_core::decide::plan::spared_orphans;
 use renew_core::decide::plan::{
-    Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, mark_unbuilt, withholds,
+    Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, keeps_back, mark_unbuilt,
 };
 use renew_core::state::runs::compared::{
     Basis, Compared, Position, Prospect, declarations, headline,
@@ -153,7 +153,7 @@ impl Ending<'_> {
                 .collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
-            ceded_files: target.git_wins.keys().cloned().collect(),
+            git_wins_files: target.git_wins.keys().cloned().collect(),
             left_networks: positions.keys().filter_map(|key| self.left_network(key)).collect(),
             may_rest: positions.keys().filter(may_rest).cloned().collect(),
             basis: self.basis(),
@@ -242,7 +242,12 @@ impl Ending<'_> {
         action.starts_again() && {
             let memory = target.stacks.memory(&observation.record);
             // Ask the planner whether a refusal or a setting keeps a change of it back.
-            withholds(std::slice::from_ref(action), &target.desired, &memory, &observation.observed)
+            keeps_back(
+                std::slice::from_ref(action),
+                &target.desired,
+                &memory,
+                &observation.observed,
+            )
         }
     }
 
@@ -251,7 +256,7 @@ impl Ending<'_> {
     fn left_network(&self, key: &ServiceKey) -> Option<String> {
         let Plan { target, observation, .. } = self.plan;
         networks::left_behind(&target.desired, observation, key)
-            .map(|danger| danger.topology_in_words())
+            .map(|refusal| refusal.topology_in_words())
     }
 
     /// Returns true if git declares the compose service otherwise than the release has it.
@@ -267,8 +272,8 @@ impl Ending<'_> {
         let (cx, stacks) = (self.scope.cx, &self.plan.target.stacks);
         let head = cx.head.as_ref().filter(|head| head.tree == cx.target.tree)?;
         let layout = head.services.get(self.scope.name())?.layout.clone();
-        let footprints = stacks.list.iter().map(|stack| stack.resolved.footprint.sha256.clone());
-        stacks.resolve_error.is_none().then(|| Basis { layout, footprints: footprints.collect() })
+        let input_sets = stacks.list.iter().map(|stack| stack.resolved.input_set.sha256.clone());
+        stacks.resolve_error.is_none().then(|| Basis { layout, input_sets: input_sets.collect() })
     }
 
     fn position(&self, action: &Action) -> Position {

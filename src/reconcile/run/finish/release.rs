@@ -29,7 +29,7 @@ use crate::images::prune::supersede;
 use crate::images::{pulled_tags, tags};
 use crate::moved_data::move_over;
 use crate::preflight::accepted::{keep_only, still_accepted};
-use crate::record::{Deployment, after_run, opened_files};
+use crate::record::{Deployment, after_run, decrypted_files};
 use crate::report::ServiceReport;
 use crate::run::applied::Applied;
 use crate::run::backoff;
@@ -40,7 +40,7 @@ use crate::run::ports::Ports;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::snapshots::data_record;
 use crate::run::targets::consent;
-use crate::run::targets::consent::unplanned_dangers;
+use crate::run::targets::consent::unplanned_refusals;
 use crate::run::targets::files::{shared_files, written_files};
 use crate::run::targets::roles;
 use crate::snapshots::delete_unused;
@@ -105,7 +105,7 @@ pub fn store(
     new.delays = backoff::after_run(scope, plan, old, applied);
     // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
     // refusals to replace tracked files which were written on this host.
-    let mut own = unplanned_dangers(scope, target);
+    let mut own = unplanned_refusals(scope, target);
     own.extend(written_files::of_order(scope, target, &new).unwrap_or_default());
     let remaining = still_accepted(&new, &target.stacks, &target.desired, observation, own);
     keep_only(&mut new, remaining);
@@ -181,9 +181,9 @@ fn write(
     }
     // Snapshots are deleted only after the record is stored. Otherwise a kill would leave a half
     // deleted folder that the record still lists as a snapshot. Deleting them or decrypted files
-    // (`opened_files`) changes the record, so it is stored again. With `|`, both calls always run.
+    // (`decrypted_files`) changes the record, so it is stored again. With `|`, both calls always run.
     if delete_unused(&mut new.data)
-        | opened_files::tidy(scope.cx, scope.name(), &plan.target.stacks, new, old)
+        | decrypted_files::tidy(scope.cx, scope.name(), &plan.target.stacks, new, old)
     {
         scope.cx.state.store(old.lock, new)?;
     }

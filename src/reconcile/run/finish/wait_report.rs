@@ -71,9 +71,10 @@ pub fn after_run(scope: RunScope<'_>, plan: &Plan, old: &Record, applied: &Appli
     if let Some(message) = stray_ids(plan, old, &new, &applied.earlier_settings) {
         add_aside(Cause::NoEffect.key(), &message, None);
     }
-    // A commit's consent has been used if a refusal that it accepted (one of its `dangers`) is no
+    // A commit's consent has been used if a refusal that it accepted (one of its `refusals`) is no
     // longer listed in the record.
-    let used_consent = old.consent.given.as_ref().filter(|it| !it.dangers.is_subset(&new.accepted));
+    let used_consent =
+        old.consent.given.as_ref().filter(|it| !it.refusals.is_subset(&new.accepted));
     WaitReport {
         approval_id: None,
         acceptance_note: used_consent

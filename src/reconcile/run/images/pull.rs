@@ -206,16 +206,16 @@ pub fn record_pull_time(
         record.images.from_registry.insert(local.id.0.clone());
     }
     // A lagging cache may deliver another image than the registry has named. The digest then counts
-    // as `withheld`, and is not pulled again until a back-off has ended.
+    // as `undelivered`, and is not pulled again until a back-off has ended.
     let registry_digest =
-        plan.observation.observed.images.get(name).and_then(|fact| fact.meant.clone());
-    let withheld =
+        plan.observation.observed.images.get(name).and_then(|fact| fact.announced_digest.clone());
+    let undelivered =
         registry_digest.filter(|digest| has_own_digest && !local.repo_digests.contains(digest));
-    if withheld.is_some() {
+    if undelivered.is_some() {
         log::info!("the pull of {name} did not bring the image that the registry lists");
     }
-    if matches!(fetch, Fetch::Every(_)) || withheld.is_some() {
-        record.images.record_pull(name, local.id.as_str(), withheld, scope.now());
+    if matches!(fetch, Fetch::Every(_)) || undelivered.is_some() {
+        record.images.record_pull(name, local.id.as_str(), undelivered, scope.now());
     } else {
         record.images.fetched.remove(name);
     }

@@ -72,8 +72,9 @@ pub fn own(plan: &Plan, action: &Action) -> Option<PullJob> {
         && service.policy.fetch.follows()
         && parse(image).is_ok_and(|reference| reference.is_moving())
     {
-        job.naming =
-            Naming::Private(fact.meant.clone().filter(|_| fact.registry == Registry::Newer));
+        job.naming = Naming::Private(
+            fact.announced_digest.clone().filter(|_| fact.registry == Registry::Newer),
+        );
     }
     Some(job)
 }

@@ -20,7 +20,7 @@ use renew_clients::docker::engine::Container;
 use renew_clients::docker::reference::{Named, Reference};
 use renew_core::decide::effective_version::{WaitList, Waiter, Why};
 use renew_core::decide::needs::Keys;
-use renew_core::decide::plan::{Danger, DangerKind, ServiceKey};
+use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey};
 use renew_core::state::Record;
 use renew_stacks::model::storage::data::{Data, is_anonymous};
 use renew_stacks::stack::Stack;
@@ -53,14 +53,14 @@ pub fn guard(
     at: &Versions<'_>,
     record: &Record,
     waiting: &mut WaitList,
-) -> Result<Vec<Danger>, Problem> {
+) -> Result<Vec<Refusal>, Problem> {
     let Versions { scope, stacks, desired, observation, .. } = *at;
     let mut heirs = heirs_in(&stacks.list, record, &observation.containers);
     heirs.retain(|it| desired.former_key(&it.key).is_none());
     let drops_any = record.services().any(|(key, _)| !stacks.declares_in(&key));
-    let mut dangers = Vec::new();
+    let mut refusals = Vec::new();
     if heirs.is_empty() && !drops_any || stacks.resolve_error.is_some() {
-        return Ok(dangers);
+        return Ok(refusals);
     }
     // The container that an heir follows is older than the round, whose runs can so share one list.
     let (clients, engine) = (scope.cx.clients, scope.cx.clients.engine()?);
@@ -73,17 +73,17 @@ pub fn guard(
     for left in left_volumes(at, record, &heirs, &containers)? {
         let is_own = record.service(&left.key).is_some();
         for heir in heirs.iter().filter(|it| it.repository == left.repository) {
-            let danger = left.danger(&heir.key);
-            if !record.accepted.contains(&danger.fingerprint) {
+            let refusal = left.refusal(&heir.key);
+            if !record.accepted.contains(&refusal.fingerprint) {
                 roots.push((heir.key.clone(), heir.key.service.clone()));
                 roots.extend(is_own.then(|| (left.key.clone(), heir.key.service.clone())));
             }
-            dangers.push(danger);
+            refusals.push(refusal);
         }
         let elsewhere = is_own.then(|| refused_elsewhere(scope, &left, &containers)).flatten();
         roots.extend(elsewhere.map(|heir| (left.key.clone(), heir)));
     }
-    let Some((_, heir)) = roots.first() else { return Ok(dangers) };
+    let Some((_, heir)) = roots.first() else { return Ok(refusals) };
     let why = Why::EmptyHeir(heir.clone());
     let roots = Keys::from_iter(roots.into_iter().map(|(key, _)| key));
     // An heir gets no wait, which would hide its refusal.
@@ -93,7 +93,7 @@ pub fn guard(
             waiting.add(waiter, why.clone());
         }
     }
-    Ok(dangers)
+    Ok(refusals)
 }
 
 /// Finds the volumes that this service leaves behind, and those of others that its `heirs` would lack.
@@ -139,11 +139,11 @@ fn left_volumes(
 }
 
 impl LeftVolume {
-    fn danger(&self, heir: &ServiceKey) -> Danger {
+    fn refusal(&self, heir: &ServiceKey) -> Refusal {
         let LeftVolume { key, volume, target, .. } = self;
         let (old, project) = (&key.service, &key.project);
-        Danger {
-            kind: DangerKind::MountMoved,
+        Refusal {
+            kind: RefusalKind::MountMoved,
             project: heir.project.clone(),
             services: [heir.service.clone()].into(),
             topology: None,
@@ -183,7 +183,7 @@ fn refused_elsewhere(
         let record = scope.cx.state.record(other.name.as_str()).unwrap_or_default();
         let is_refused = |heir: &Heir| {
             heir.repository == left.repository
-                && !record.accepted.contains(&left.danger(&heir.key).fingerprint)
+                && !record.accepted.contains(&left.refusal(&heir.key).fingerprint)
         };
         if let Some(heir) = heirs_in(&stacks.list, &record, containers).into_iter().find(is_refused)
         {

@@ -23,7 +23,7 @@ use renew_base::sys::env::hostname;
 use renew_base::sys::sha256::sha256;
 use renew_core::config::ByCommit;
 use renew_core::config::stack_settings::IdList;
-use renew_core::decide::plan::{Action, Danger, DangerKind, ServiceKey, dangers};
+use renew_core::decide::plan::{Action, Refusal, RefusalKind, ServiceKey, refusals};
 use renew_core::state::Record;
 use renew_core::state::record::consent::{Consent, ConsentRequest, GivenConsent};
 use renew_stacks::model::Model;
@@ -41,7 +41,7 @@ pub fn review(
     record: &mut Record,
 ) -> bool {
     let Consent { request, given, .. } = &record.consent;
-    let mut unplanned_refusals = unplanned_dangers(scope, target);
+    let mut unplanned_refusals = unplanned_refusals(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
         && unplanned_refusals.is_empty()
         && request.is_none()
@@ -70,8 +70,8 @@ pub fn review(
     // Take out what a commit has accepted earlier, and find what is refused without it.
     let before = record.accepted.clone();
     let Consent { given, n_ended, used, .. } = record.consent.clone();
-    record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.dangers.contains(it)));
-    unplanned_refusals.retain(|danger| !record.accepted.contains(&danger.fingerprint));
+    record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.refusals.contains(it)));
+    unplanned_refusals.retain(|refusal| !record.accepted.contains(&refusal.fingerprint));
     let refused = may_offer_id.then(|| acceptable(&at, &record.accepted)).flatten();
     let refused = refused.map(|of_plan| [of_plan, unplanned_refusals].concat()).unwrap_or_default();
     let stakes = BTreeSet::from_iter(refused.iter().map(stake_of));
@@ -84,21 +84,21 @@ pub fn review(
         let id = id_of(scope, record, &stakes);
         if counts(&id) {
             let by = listed_ids::writer_of(scope, stacks, &id);
-            let dangers = refused.into_iter().map(|danger| danger.fingerprint).collect();
-            consent.given = Some(GivenConsent { id, by, stakes, dangers });
+            let refusals = refused.into_iter().map(|refusal| refusal.fingerprint).collect();
+            consent.given = Some(GivenConsent { id, by, stakes, refusals });
         } else {
             consent.request = request_for(&at, id, &refused, &target.network_facts);
             consent.stakes = stakes;
         }
     }
-    record.accepted.extend(consent.given.iter().flat_map(|given| given.dangers.clone()));
+    record.accepted.extend(consent.given.iter().flat_map(|given| given.refusals.clone()));
     record.consent = consent;
     record.accepted != before
 }
 
 /// The refusals that the planner does not know, accepted or not.
-pub fn unplanned_dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
-    [written_files::dangers(scope, target), target.abandoned.clone()].concat()
+pub fn unplanned_refusals(scope: RunScope<'_>, target: &Target) -> Vec<Refusal> {
+    [written_files::refusals(scope, target), target.abandoned.clone()].concat()
 }
 
 /// Updates the consent in the `new` record at the end of a run. A consent ends once none of its
@@ -106,8 +106,8 @@ pub fn unplanned_dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
 /// depends on the release, which changes if another compose service's change has gone ahead.
 pub fn settle(scope: RunScope<'_>, new: &mut Record) {
     if let Some(given) = &mut new.consent.given {
-        given.dangers.retain(|it| new.accepted.contains(it));
-        if given.dangers.is_empty() {
+        given.refusals.retain(|it| new.accepted.contains(it));
+        if given.refusals.is_empty() {
             new.consent.end();
         }
     }
@@ -119,8 +119,8 @@ pub fn settle(scope: RunScope<'_>, new: &mut Record) {
 
 /// A short hash of what a refusal puts at stake. It includes the description, because the
 /// fingerprint of a renamed project does not say which data stays behind.
-fn stake_of(danger: &Danger) -> String {
-    format!("{:.16}", sha256(&format!("{} {}", danger.fingerprint, danger.description)))
+fn stake_of(refusal: &Refusal) -> String {
+    format!("{:.16}", sha256(&format!("{} {}", refusal.fingerprint, refusal.description)))
 }
 
 /// The ID that accepts these `stakes` on this host at this point of its history. A rollback brings
@@ -133,19 +133,19 @@ fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> Str
 
 /// The refusals of git's changes that nobody has `accepted` on the host. Returns `None` if any of
 /// them can only be accepted there.
-fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Danger>> {
+fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Refusal>> {
     let Observation { record, observed, .. } = at.observation;
     let memory = at.stacks.memory(record);
-    let mut refused = dangers(at.desired, &memory, observed);
-    refused.retain(|danger| !accepted.contains(&danger.fingerprint));
+    let mut refused = refusals(at.desired, &memory, observed);
+    refused.retain(|refusal| !accepted.contains(&refusal.fingerprint));
     if refused.is_empty() {
         return Some(refused);
     }
     // Only the refusals that a planned change would run into count. A repair may run into a database too.
     let changes = at.changes(observed);
-    refused.retain(|danger| {
-        danger.kind == DangerKind::DataInContainer
-            || changes.iter().any(|action| danger.is_caused_by(action))
+    refused.retain(|refusal| {
+        refusal.kind == RefusalKind::DataInContainer
+            || changes.iter().any(|action| refusal.is_caused_by(action))
     });
 
     // A commit may only accept the moves of mounts that git itself has edited. A mount also moves
@@ -155,14 +155,14 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Dang
         let key = container.key();
         container.mounts.retain(|mount| is_edited(at, &key, &mount.target));
     }
-    let of_edits = dangers(at.desired, &memory, &edited);
-    let is_covered = |danger: &Danger| match danger.kind {
-        DangerKind::MountMoved => of_edits.contains(danger),
-        DangerKind::ProjectRenamed
-        | DangerKind::ProjectLeft
-        | DangerKind::Network
-        | DangerKind::UntrackedFiles
-        | DangerKind::DataInContainer => true,
+    let of_edits = refusals(at.desired, &memory, &edited);
+    let is_covered = |refusal: &Refusal| match refusal.kind {
+        RefusalKind::MountMoved => of_edits.contains(refusal),
+        RefusalKind::ProjectRenamed
+        | RefusalKind::ProjectLeft
+        | RefusalKind::Network
+        | RefusalKind::UntrackedFiles
+        | RefusalKind::DataInContainer => true,
         _ => false,
     };
     refused.iter().all(is_covered).then_some(refused)
@@ -193,15 +193,15 @@ fn source_at<'d>(
 fn request_for(
     at: &Versions<'_>,
     id: String,
-    refused: &[Danger],
+    refused: &[Refusal],
     facts: &NetworkFacts,
 ) -> Option<ConsentRequest> {
     let all = at.stacks.list.iter();
     let concerned =
-        all.clone().filter(|it| refused.iter().any(|danger| danger.project == it.project()));
+        all.clone().filter(|it| refused.iter().any(|refusal| refusal.project == it.project()));
     // Suggest a file of a stack that has a refusal, or else of any stack.
     let file = concerned.chain(all).find_map(|stack| listed_ids::file_of(stack, at.scope))?;
-    let mut changes = Vec::from_iter(refused.iter().map(Danger::describe));
+    let mut changes = Vec::from_iter(refused.iter().map(Refusal::describe));
     changes.iter_mut().for_each(|change| facts.add_to(change));
     Some(ConsentRequest {
         id,

@@ -10,7 +10,7 @@ use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Desired, DesiredService, EnvRestart, ServiceKey};
 use renew_core::decide::quarantine::Difference;
 use renew_core::state::{Record, ServiceRecord};
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::model::{Model, edit, inside};
 use renew_stacks::stack::{Stacks, declared};
 
@@ -55,7 +55,7 @@ pub fn of(
     // ones that renew decrypts (`opened`). New content in these is only a new value.
     let secrets = Model::new(&definition).secrets();
     let secret_files = secrets.filter_map(|it| it.file().map(str::to_owned));
-    let secret_files = secret_files.chain(opened::of_definition(&definition).into_keys());
+    let secret_files = secret_files.chain(decrypted::of_definition(&definition).into_keys());
     let secret_files = Vec::from_iter(secret_files.filter_map(|path| inside(&path, scope.top())));
     let mut changed_files =
         desired.files.iter().filter(|(path, id)| recorded.files.get(*path) != Some(id));

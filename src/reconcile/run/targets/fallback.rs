@@ -17,8 +17,8 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::reference::Reference;
 use renew_core::decide::effective_version::{WaitList, Why};
 use renew_core::decide::plan::{
-    Action, Builder, DangerKind, Definition, Desired, Gist, HealingPlan, ImageFact, Memory,
-    Observed, ServiceKey, Step, dangers, plan, put_off, resting,
+    Action, Builder, Definition, Desired, Gist, HealingPlan, ImageFact, Memory, Observed,
+    RefusalKind, ServiceKey, Step, plan, put_off, refusals, resting,
 };
 use renew_core::state::Record;
 use renew_stacks::model::storage::data::is_anonymous;
@@ -132,13 +132,13 @@ impl Fallback {
         let healing_observed =
             self.mark_foreign(&observation.observed, &observation.record, &mut healing_desired);
         if self.waits.compose_services().any(|(_, why)| why.restores()) {
-            // Accept the refusals (dangers) for moved mounts and volumes. Data that the failed
+            // Accept the refusals (refusals) for moved mounts and volumes. Data that the failed
             // version wrote elsewhere stays there, so going back loses nothing.
-            let found = dangers(&healing_desired, &healing_memory, &healing_observed).into_iter();
-            let moved = found.filter(|danger| {
-                matches!(danger.kind, DangerKind::MountMoved | DangerKind::VolumeMoved)
+            let found = refusals(&healing_desired, &healing_memory, &healing_observed).into_iter();
+            let moved = found.filter(|refusal| {
+                matches!(refusal.kind, RefusalKind::MountMoved | RefusalKind::VolumeMoved)
             });
-            healing_memory.accepted.extend(moved.map(|danger| danger.fingerprint));
+            healing_memory.accepted.extend(moved.map(|refusal| refusal.fingerprint));
         }
         let mut healed = plan(&healing_desired, &healing_memory, &healing_observed);
         // The first start of a compose service that waits would be no healing.

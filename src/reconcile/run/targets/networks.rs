@@ -9,7 +9,7 @@ use crate::preflight::changed_networks::{find_changed, key_of};
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::Container;
-use renew_core::decide::plan::{Danger, Desired, ServiceKey};
+use renew_core::decide::plan::{Desired, Refusal, ServiceKey};
 use renew_stacks::model::views::NetworkView;
 use renew_stacks::model::{Model, network_difference};
 use renew_stacks::stack::Stacks;
@@ -84,7 +84,7 @@ pub fn left_behind(
     desired: &Desired,
     observation: &Observation,
     key: &ServiceKey,
-) -> Option<Danger> {
+) -> Option<Refusal> {
     let record = &observation.record;
     let stack = desired.stacks.iter().find(|stack| stack.service(key).is_some());
     let stack = stack.filter(|_| !record.left_networks.is_empty())?;
@@ -95,5 +95,5 @@ pub fn left_behind(
     find_changed(stack, record)
         .into_iter()
         .find(|(_, real)| is_left(real))
-        .map(|(danger, _)| danger)
+        .map(|(refusal, _)| refusal)
 }

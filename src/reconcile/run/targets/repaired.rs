@@ -18,7 +18,7 @@ pub fn own_compose_service(at: &Versions<'_>) -> Option<ServiceKey> {
     let container = seen.facts_of(&key).next().filter(|it| is_replaced(it))?;
     // An old image may have been given the tag by hand, so the registry's word goes first.
     let image = seen.observed.images.get(&declared.image)?;
-    let has_same_image = match &image.meant {
+    let has_same_image = match &image.announced_digest {
         Some(digest) if !recorded.image_digests.is_empty() => {
             recorded.image_digests.contains(digest)
         }

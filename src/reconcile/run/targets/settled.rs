@@ -17,7 +17,7 @@ use renew_base::problem::Problem;
 use renew_clients::connections::freshness::Freshness;
 use renew_clients::docker::engine::Outgoing;
 use renew_clients::wait::{Halt, Resumable};
-use renew_core::decide::plan::{Action, DangerKind, Gist, Reason, Step};
+use renew_core::decide::plan::{Action, Gist, Reason, RefusalKind, Step};
 use renew_core::state::{Record, leases};
 use renew_stacks::source::worktree::Moving;
 
@@ -76,7 +76,7 @@ fn has_work(
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
         // A container would get a secret that is still encrypted.
-        || target.desired.stacks.iter().any(|stack| !stack.sealed.is_empty())
+        || target.desired.stacks.iter().any(|stack| !stack.encrypted_files.is_empty())
         // A change has yet to be verified.
         || !observation.unverified.is_empty()
         // A container that git has dropped, and that is to be stopped, runs.
@@ -109,9 +109,9 @@ fn needs_git(target: &Target) -> bool {
 /// other mounts, networks or files of its build than git has. Nothing may be created from git then, since data
 /// could stay behind, so only the current release can heal the compose service.
 pub fn is_refused_elsewhere(record: &Record, action: &Action) -> bool {
-    let is_for = |kind: DangerKind| action.gist == Gist::Obstacle(kind.name().to_owned());
+    let is_for = |kind: RefusalKind| action.gist == Gist::Obstacle(kind.name().to_owned());
     let is_remade_otherwise =
-        [DangerKind::MountMoved, DangerKind::Network, DangerKind::UntrackedFiles]
+        [RefusalKind::MountMoved, RefusalKind::Network, RefusalKind::UntrackedFiles]
             .into_iter()
             .any(is_for);
     action.reason == Reason::Refused

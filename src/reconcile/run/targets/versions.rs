@@ -156,7 +156,7 @@ impl Versions<'_> {
         };
         // Compare the best that is known of the new image: the result of its build, the local image
         // if no pull is due, the digest that the registry reports, or its reference.
-        match (image.build_for(declared), &image.meant) {
+        match (image.build_for(declared), &image.announced_digest) {
             (Some(build), _) => build.image_id.as_ref() != Some(&recorded.image_id),
             (None, _) if image.local_id.is_some() && !action.pull => !image.is(&recorded.image_id),
             (None, Some(digest)) => !recorded.image_digests.contains(digest),
@@ -283,7 +283,9 @@ impl Versions<'_> {
         let image = match (fact.build_for(declared), &fact.local_id, &fact.registry) {
             (Some(build), ..) => [build.key.clone()].into(),
             _ if reference.contains('@') => [reference.clone()].into(),
-            (None, None, _) | (None, _, Registry::Newer) => fact.meant.iter().cloned().collect(),
+            (None, None, _) | (None, _, Registry::Newer) => {
+                fact.announced_digest.iter().cloned().collect()
+            }
             (None, Some(id), _) => fact.digests.iter().chain([id]).cloned().collect(),
         };
         ExactTarget { key: key.clone(), sha256: hash_of(declared, &declared.definition), image }
@@ -318,8 +320,10 @@ impl Versions<'_> {
         for ExactTarget { key, sha256, image } in targets {
             // An image has several names, and the ID must not change with a pull. So prefer the
             // digest that the registry reports, which is known before and after, then any digest.
-            let registry_digest =
-                self.image(key).and_then(|(_, fact)| fact.meant).filter(|it| image.contains(it));
+            let registry_digest = self
+                .image(key)
+                .and_then(|(_, fact)| fact.announced_digest)
+                .filter(|it| image.contains(it));
             text += &json!([
                 key,
                 sha256,

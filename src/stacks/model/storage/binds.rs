@@ -7,8 +7,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::decrypted;
 use super::mounts::clean;
-use super::opened;
 use crate::model::Model;
 use crate::model::dollars::plain;
 use crate::model::views::ServiceView;
@@ -29,7 +29,7 @@ pub fn binds_of(definition: &Value) -> BTreeMap<String, String> {
             binds.extend(file.as_str().map(|file| (target_of(section, usage), plain(file))));
         }
     }
-    let decrypted = opened::of_definition(definition);
+    let decrypted = decrypted::of_definition(definition);
     binds.retain(|_, path| !decrypted.contains_key(path));
     binds
 }

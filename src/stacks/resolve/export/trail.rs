@@ -1,6 +1,6 @@
 //! Notes every path of the commit that is looked up while a stack is resolved, found or not.
 //!
-//! The noted paths become the footprint of the cached model, which stays valid until a commit
+//! The noted paths become the input set of the cached model, which stays valid until a commit
 //! changes one of them. A missing path counts too, since a commit that adds `shop/.env` changes the
 //! model.
 

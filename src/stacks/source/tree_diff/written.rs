@@ -27,7 +27,7 @@ use renew_clients::git::worktree::written::{Released, ReleasedId};
 use renew_clients::git::{self, Blob, Commit, Move, Written};
 use renew_core::config::Service;
 use renew_core::config::default_files::ENV;
-use renew_core::decide::plan::DangerKind;
+use renew_core::decide::plan::RefusalKind;
 use renew_core::state::repository::written_files::WrittenFiles;
 use renew_core::state::repository::{formerly_tracked_files, written_files};
 use renew_core::state::{Resolved, ServiceRecord};
@@ -398,7 +398,8 @@ impl TreeDiff<'_> {
 pub fn inputs_of_compose(stack: &Resolved) -> BTreeSet<String> {
     // `tracked` are the files that compose has read. `opened` are those that are decrypted for
     // containers, and `decrypted` those that are decrypted for compose.
-    let mut inputs = BTreeSet::from_iter(stack.tracked.keys().chain(stack.opened.keys()).cloned());
+    let mut inputs =
+        BTreeSet::from_iter(stack.tracked.keys().chain(stack.plain_places.keys()).cloned());
     inputs.extend(stack.decrypted.iter().cloned());
     // Add the paths that `build:` sections name, such as a Dockerfile. A build context is a folder,
     // so its path matches no file and does no harm here.
@@ -417,5 +418,5 @@ fn fingerprint(change: &Move) -> String {
 }
 
 fn fingerprint_prefix(path: &str) -> String {
-    format!("{} {path} -> ", DangerKind::WrittenFile.name())
+    format!("{} {path} -> ", RefusalKind::WrittenFile.name())
 }

@@ -1,21 +1,21 @@
-//! The danger of taking a stack or a compose service down.
+//! The refusal of taking a stack or a compose service down.
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind};
+use super::refusal::{Refusal, RefusalKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::leaving::Leaving;
 use crate::decide::plan::types::{DesiredStack, Memory, Observed};
 
-/// The dangers of a removal. Each covers a whole project, so that none goes in part.
-pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
+/// The refusals of a removal. Each covers a whole project, so that none goes in part.
+pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Refusal> {
     let (Leaving { folder, removed, doubt, .. }, mut found) = (leaving, Vec::new());
     for project in removed.iter().map(|key| &key.project).collect::<BTreeSet<_>>() {
         let mut keys = removed.iter().filter(|key| key.project == *project);
         let anonymous = keys.find_map(|key| observed.anonymous_volume(key));
         let reasons: Vec<String> = doubt.map(str::to_owned).into_iter().chain(anonymous).collect();
-        found.extend((!reasons.is_empty()).then(|| Danger {
-            kind: DangerKind::Removal,
+        found.extend((!reasons.is_empty()).then(|| Refusal {
+            kind: RefusalKind::Removal,
             project: project.clone(),
             services: BTreeSet::new(),
             topology: None,
@@ -28,15 +28,15 @@ pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Danger> {
 }
 
 /// Finds the compose services that would lose an anonymous volume with their last container.
-pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (name, _) in stack.services.iter().filter(|(_, service)| service.replicas == 0) {
         let key = ServiceKey::new(&stack.project, name);
         // The containers of a change that goes back were never part of a release.
         let was_on = memory.service(&key).is_some_and(|past| past.replicas > 0);
         let Some(volume) = observed.anonymous_volume(&key).filter(|_| was_on) else { continue };
-        found.push(Danger {
-            kind: DangerKind::Removal,
+        found.push(Refusal {
+            kind: RefusalKind::Removal,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,

@@ -1,22 +1,22 @@
-//! The danger of renaming a compose project. To docker the new name is another project, with new
+//! The refusal of renaming a compose project. To docker the new name is another project, with new
 //! containers beside the old ones and new, empty volumes.
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind, MOVE_DATA};
+use super::refusal::{MOVE_DATA, Refusal, RefusalKind};
 use crate::decide::plan::action::{Action, Step};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, Mounts, moved};
 use crate::decide::plan::types::{Desired, Memory, Observed, Renamed};
 
-/// The dangers of a rename: one for all new containers, and one for each compose service that would
+/// The refusals of a rename: one for all new containers, and one for each compose service that would
 /// be removed, describing its data. Empty once the old project has left the record.
 pub fn renamed_project(
     renamed: &Renamed,
     desired: &Desired,
     memory: &Memory,
     observed: &Observed,
-) -> Vec<Danger> {
+) -> Vec<Refusal> {
     let Renamed { from, to, services } = renamed;
     if !memory.projects.contains_key(from) {
         return Vec::new();
@@ -39,26 +39,28 @@ pub fn renamed_project(
         true => format!("project {from} would be {to}"),
         false => format!("it would move from project {from} to {to}"),
     };
-    let danger =
-        |kind: DangerKind, project: &str, services: BTreeSet<String>, description: String| Danger {
-            kind,
-            project: project.to_owned(),
-            services,
-            topology: None,
-            description,
-            way_out: format!("{keep}; or {MOVE_DATA}"),
-            fingerprint: renamed.fingerprint(),
-        };
+    let refusal = |kind: RefusalKind,
+                   project: &str,
+                   services: BTreeSet<String>,
+                   description: String| Refusal {
+        kind,
+        project: project.to_owned(),
+        services,
+        topology: None,
+        description,
+        way_out: format!("{keep}; or {MOVE_DATA}"),
+        fingerprint: renamed.fingerprint(),
+    };
     let mut found = Vec::new();
     if !made.is_empty() {
         let description = format!("{change}, with new containers, networks and volumes");
-        found.push(danger(DangerKind::ProjectRenamed, to, made, description));
+        found.push(refusal(RefusalKind::ProjectRenamed, to, made, description));
     }
     for name in services {
         let description = data_of(name, renamed, desired, observed);
         let description = description.unwrap_or_else(|| change.clone());
         let leaving = BTreeSet::from([name.clone()]);
-        found.push(danger(DangerKind::ProjectLeft, from, leaving, description));
+        found.push(refusal(RefusalKind::ProjectLeft, from, leaving, description));
     }
     found
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::super::tests::{World, container, decide, world};
 use super::super::{
     ContainerState, Definition, DesiredService, ImageFact, Mount, MountSource, Orphans, Registry,
-    ServiceKey, dangers, plan, wanted, withholds,
+    ServiceKey, keeps_back, plan, refusals, wanted,
 };
 
 use crate::decide::plan::Resource;
@@ -132,14 +132,14 @@ fn a_stopped_container_is_started_unchanged_after_a_refusal() {
     assert!(!actions[0].pull);
     let words = "exited with code 1; refused: mount_moved: /data is volume a and would be nothing";
     assert!(actions[0].detail.starts_with(words), "{}", actions[0].detail);
-    assert!(withholds(&actions, &world.desired, &world.memory, &world.observed));
-    world.memory.accepted = dangers(&world.desired, &world.memory, &world.observed)
+    assert!(keeps_back(&actions, &world.desired, &world.memory, &world.observed));
+    world.memory.accepted = refusals(&world.desired, &world.memory, &world.observed)
         .into_iter()
-        .map(|danger| danger.fingerprint)
+        .map(|refusal| refusal.fingerprint)
         .collect();
     let actions = plan(&world.desired, &world.memory, &world.observed);
     assert_eq!(actions[0].step.name(), "recreate");
-    assert!(!withholds(&actions, &world.desired, &world.memory, &world.observed));
+    assert!(!keeps_back(&actions, &world.desired, &world.memory, &world.observed));
 }
 
 #[test]
@@ -187,11 +187,11 @@ fn a_refusal_names_the_path_and_the_resolution() {
 fn accepted(first: impl FnOnce(&mut World), then: impl FnOnce(&mut World)) -> String {
     decide(|world| {
         first(world);
-        let found = dangers(&world.desired, &world.memory, &world.observed);
+        let found = refusals(&world.desired, &world.memory, &world.observed);
         let actions = wanted(&world.desired, &world.memory, &world.observed);
-        let refused = |danger: &super::Danger| actions.iter().any(|a| danger.is_caused_by(a));
+        let refused = |refusal: &super::Refusal| actions.iter().any(|a| refusal.is_caused_by(a));
         world.memory.accepted =
-            found.into_iter().filter(refused).map(|danger| danger.fingerprint).collect();
+            found.into_iter().filter(refused).map(|refusal| refusal.fingerprint).collect();
         then(world);
     })
 }
@@ -334,8 +334,8 @@ fn an_accepted_network_takes_everything_on_it_along_or_nothing() {
 fn a_container_from_other_settings_is_not_replaced_until_accepted() {
     let unlike = |w: &mut World| w.past().unlike = "from mine.yaml".into();
     let accept = |w: &mut World| {
-        let found = dangers(&w.desired, &w.memory, &w.observed).into_iter();
-        w.memory.accepted = found.map(|danger| danger.fingerprint).collect();
+        let found = refusals(&w.desired, &w.memory, &w.observed).into_iter();
+        w.memory.accepted = found.map(|refusal| refusal.fingerprint).collect();
     };
     type Change = fn(&mut World);
     let cases: [(Change, &str, &str); 6] = [

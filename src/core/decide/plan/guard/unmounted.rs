@@ -1,15 +1,15 @@
-//! The danger of deleting a database that lies in a container's own layer.
+//! The refusal of deleting a database that lies in a container's own layer.
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind};
+use super::refusal::{Refusal, RefusalKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::types::{Desired, Observed};
 use crate::decide::plan::unmounted::{Database, UnmountedData};
 
-/// One danger for each path of a compose service, in however many replicas it is.
-pub fn unmounted_databases(desired: &Desired, observed: &Observed) -> Vec<Danger> {
-    let mut found: Vec<Danger> = Vec::new();
+/// One refusal for each path of a compose service, in however many replicas it is.
+pub fn unmounted_databases(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
+    let mut found: Vec<Refusal> = Vec::new();
     for UnmountedData { key, container, databases } in &observed.unmounted {
         for database in databases {
             let fingerprint = database.fingerprint(key);
@@ -17,8 +17,8 @@ pub fn unmounted_databases(desired: &Desired, observed: &Observed) -> Vec<Danger
                 known.way_out = format!("{container} has one too; {}", known.way_out);
                 continue;
             }
-            found.push(Danger {
-                kind: DangerKind::DataInContainer,
+            found.push(Refusal {
+                kind: RefusalKind::DataInContainer,
                 project: key.project.clone(),
                 services: staying_with(key, desired),
                 topology: None,

@@ -184,7 +184,7 @@ impl BuildJob<'_> {
         let (mut bases, pull_jobs) = (Bases::default(), self.base_pulls());
         for (name, built_as) in self.sources.bases_of(self.reference) {
             let fact = self.fact(built_as.unwrap_or(name));
-            let registry_digest = fact.and_then(|fact| fact.meant.clone());
+            let registry_digest = fact.and_then(|fact| fact.announced_digest.clone());
             let earlier_build = built_as.and_then(|reference| self.earlier_builds.get(reference));
             let id_and_digests = match (earlier_build, failed_pulls.get(name)) {
                 // This run has built the base. If that failed, this build fails too.

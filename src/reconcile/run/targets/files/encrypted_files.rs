@@ -11,13 +11,13 @@ use crate::run::scope::RunScope;
 use renew_base::problem::foreign::decrypt::extension_if_sops;
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::Container;
-use renew_core::decide::plan::{Desired, SealedSecret, ServiceKey};
+use renew_core::decide::plan::{Desired, EncryptedSecret, ServiceKey};
 use renew_core::decide::waves::reachable;
 use renew_core::state::Record;
 use renew_stacks::resolve::export::PROGRAM;
 use renew_stacks::stack::Stacks;
 
-/// Lists in `sealed` of each desired stack the encrypted secrets that are new to their compose
+/// Lists in `encrypted_files` of each desired stack the encrypted secrets that are new to their compose
 /// services. ("Sealed" means encrypted with sops.) Does nothing if the target commit does not
 /// resolve.
 pub(in crate::run::targets) fn enter(
@@ -29,9 +29,9 @@ pub(in crate::run::targets) fn enter(
     for (stack, declared) in
         stacks.list.iter().zip(&mut desired.stacks).filter(|_| stacks.resolve_error.is_none())
     {
-        declared.sealed.clear();
+        declared.encrypted_files.clear();
         let past_of = |name: &str| record.service(&ServiceKey::new(stack.project(), name));
-        for (name, files) in &stack.resolved.sealed {
+        for (name, files) in &stack.resolved.encrypted_files {
             for file in &files.secrets {
                 // The git object id of the file in the release, the version that was last deployed.
                 // If that was made in the folder of another tool (`elsewhere`), the tool may have
@@ -58,7 +58,7 @@ pub(in crate::run::targets) fn enter(
                     file.clone(),
                     depends_on.keys().filter(is_new_dependent).cloned().collect(),
                 );
-                declared.sealed.push(SealedSecret {
+                declared.encrypted_files.push(EncryptedSecret {
                     service,
                     file,
                     replaces_plain: released_id.is_some(),
@@ -87,12 +87,12 @@ pub fn warnings(
     let mut all = Vec::new();
     let mut warn = |name: &str, file: &str, resolution: &str| {
         let message = format!("{name} gets {file} as it is, encrypted with sops");
-        all.push(Problem::setup(Cause::SealedFile, message, resolution));
+        all.push(Problem::setup(Cause::EncryptedFile, message, resolution));
     };
     for (stack, declared) in stacks.list.iter().zip(&desired.stacks) {
-        for (name, files) in &stack.resolved.sealed {
+        for (name, files) in &stack.resolved.encrypted_files {
             let is_new = |file: &&String| {
-                declared.sealed.iter().any(|it| it.service == *name && it.file == **file)
+                declared.encrypted_files.iter().any(|it| it.service == *name && it.file == **file)
             };
             for file in files.secrets.union(&files.others).filter(|file| !is_new(file)) {
                 warn(
@@ -111,7 +111,7 @@ pub fn warnings(
                 mounts.iter().any(|it| Path::new(&it.source) == scope.top().join(file))
             };
             // `opened` has the files that renew decrypts for containers.
-            for file in stack.resolved.opened.keys().filter(is_mounted) {
+            for file in stack.resolved.plain_places.keys().filter(is_mounted) {
                 let command = format!(
                     "renew compose {} -- up -d --no-deps --force-recreate {name}",
                     scope.name()
@@ -125,6 +125,6 @@ pub fn warnings(
         }
     }
     all.dedup();
-    all.retain(|_| !scope.cx.config.acknowledges(Some(scope.service), &Cause::SealedFile));
+    all.retain(|_| !scope.cx.config.acknowledges(Some(scope.service), &Cause::EncryptedFile));
     all
 }

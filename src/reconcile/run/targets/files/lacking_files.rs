@@ -18,7 +18,7 @@ use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::host_path::is_gone;
 use renew_base::sys::disk::path::normal;
 use renew_base::text::sanitize::one_line;
-use renew_core::decide::plan::{DangerKind, Desired, ServiceKey, dangers};
+use renew_core::decide::plan::{Desired, RefusalKind, ServiceKey, refusals};
 use renew_core::state::ServiceRecord;
 use renew_stacks::model::inside;
 use renew_stacks::model::storage::binds::binds_of;
@@ -59,15 +59,15 @@ impl LackingFiles {
         if versions.is_empty() {
             return LackingFiles::default();
         }
-        // A danger is a refusal, and `ProjectMismatch` is the one for another directory.
-        let found = dangers(desired, &stacks.memory(&observation.record), &observation.observed);
+        // A refusal is a refusal, and `ProjectMismatch` is the one for another directory.
+        let found = refusals(desired, &stacks.memory(&observation.record), &observation.observed);
         let mut all = Vec::new();
-        for danger in found.into_iter().filter(|it| it.kind == DangerKind::ProjectMismatch) {
+        for refusal in found.into_iter().filter(|it| it.kind == RefusalKind::ProjectMismatch) {
             let mut places = Places::default();
-            for (key, seen) in versions.iter().filter(|(key, _)| key.project == danger.project) {
+            for (key, seen) in versions.iter().filter(|(key, _)| key.project == refusal.project) {
                 places.add(worktree_root, stacks, key, seen, observation);
             }
-            all.push((danger.description, places));
+            all.push((refusal.description, places));
         }
         LackingFiles(all)
     }

@@ -392,7 +392,9 @@ fn differing_paths(
     // `sources` has the mounted paths, `opened` the files that renew decrypts, and `tracked` the
     // files that compose reads. `sources` and `tracked` map each path to its git object id.
     let mut defining = older.sources.clone();
-    defining.retain(|path, _| older.opened.contains_key(path) || !newer.sources.contains_key(path));
+    defining.retain(|path, _| {
+        older.plain_places.contains_key(path) || !newer.sources.contains_key(path)
+    });
     defining.extend(older.tracked.clone());
     // Files that git has stopped tracking and that stay on the host, as after `git rm --cached`.
     let formerly_tracked = &scope.cx.worktree.choice.formerly_tracked.paths;

@@ -11,7 +11,7 @@ use crate::run::scope::RunScope;
 use crate::run::targets::Target;
 use renew_base::problem::Problem;
 use renew_clients::git::{Move, Written};
-use renew_core::decide::plan::{Danger, DangerKind, ServiceKey};
+use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey};
 use renew_core::state::{OrderStage, Record, ServiceRecord, releases};
 use renew_stacks::model::storage::mounts::writable_by;
 use renew_stacks::model::views::ServiceView;
@@ -30,21 +30,21 @@ pub fn conflicts(scope: RunScope<'_>, target: &Target) -> Vec<Conflict> {
     conflicts
 }
 
-/// The `conflicts` as `Danger`s: refused changes, which `renew accept` or a commit can accept. The
+/// The `conflicts` as `Refusal`s: refused changes, which `renew accept` or a commit can accept. The
 /// `fingerprint` is the key under which that consent is stored.
-pub fn dangers(scope: RunScope<'_>, target: &Target) -> Vec<Danger> {
-    conflicts(scope, target).into_iter().map(|it| danger_of(scope, target, it)).collect()
+pub fn refusals(scope: RunScope<'_>, target: &Target) -> Vec<Refusal> {
+    conflicts(scope, target).into_iter().map(|it| refusal_of(scope, target, it)).collect()
 }
 
-fn danger_of(
+fn refusal_of(
     scope: RunScope<'_>,
     target: &Target,
     Conflict { path, fingerprint }: Conflict,
-) -> Danger {
+) -> Refusal {
     let users = users_of(target, &path);
     let offer = git_wins::offer(&target.stacks, scope.top(), &path);
-    Danger {
-        kind: DangerKind::WrittenFile,
+    Refusal {
+        kind: RefusalKind::WrittenFile,
         project: users.first().map(|key| key.project.clone()).unwrap_or_default(),
         services: users.into_iter().map(|key| key.service).collect(),
         topology: None,
@@ -65,7 +65,7 @@ pub fn of_order(
     scope: RunScope<'_>,
     target: &Target,
     record: &Record,
-) -> Result<Vec<Danger>, Problem> {
+) -> Result<Vec<Refusal>, Problem> {
     let order = record.order.as_ref().filter(|it| it.hold.is_some() && it.copies.is_empty());
     let Some(order) = order else { return Ok(Vec::new()) };
     let present = record.before_order(OrderStage::Open);
@@ -90,7 +90,7 @@ pub fn of_order(
                 Some(_) if !target.git_wins.contains_key(&change.path) => {
                     found.insert(
                         change.path.clone(),
-                        danger_of(scope, target, Conflict::of(&change)),
+                        refusal_of(scope, target, Conflict::of(&change)),
                     );
                 }
                 Some(_) | None => return Ok(Vec::new()),

@@ -16,7 +16,7 @@ const UNCHANGED: &str = "cache/unchanged";
 
 /// What a stack read in a tree, or looked for and did not find.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Footprint {
+pub struct InputSet {
     /// The id of the tree that it was resolved in.
     pub tree: String,
     /// The paths that were looked up. Of a folder, only its presence counts.
@@ -34,24 +34,26 @@ pub struct Footprint {
     pub sha256: String,
 }
 
-/// The footprints from earlier trees that are the same in one tree.
+/// The input sets from earlier trees that are the same in one tree.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Unchanged {
     /// The id of that tree.
     pub tree: String,
-    /// The [`Footprint::sha256`] of each.
-    pub footprints: BTreeSet<String>,
+    /// The [`InputSet::sha256`] of each.
+    #[serde(rename = "footprints")]
+    pub input_sets: BTreeSet<String>,
 }
 
-/// Reads the footprints of all cached models, whichever configuration they belong to.
-pub fn all(state: &StateDir) -> impl Iterator<Item = Footprint> {
+/// Reads the input sets of all cached models, whichever configuration they belong to.
+pub fn all(state: &StateDir) -> impl Iterator<Item = InputSet> {
     #[derive(Deserialize)]
     struct Cached {
-        footprint: Footprint,
+        #[serde(rename = "footprint")]
+        input_set: InputSet,
     }
     let files = Files::OWN.list(&state.root().join("cache")).unwrap_or_default().into_iter();
     let models = files.filter(|path| path.extension().is_some_and(|ending| ending == "json"));
-    models.filter_map(|path| Some(file::read_checksummed::<Cached>(&path)?.footprint))
+    models.filter_map(|path| Some(file::read_checksummed::<Cached>(&path)?.input_set))
 }
 
 /// Loads the list, if it is intact and belongs to `tree`.

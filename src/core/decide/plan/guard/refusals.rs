@@ -1,8 +1,8 @@
-//! Finds dangers by comparing the existing state with the declared one. Changes no action.
+//! Finds refusals by comparing the existing state with the declared one. Changes no action.
 
 use std::collections::BTreeSet;
 
-use super::danger::{Danger, DangerKind, MOVE_DATA};
+use super::refusal::{MOVE_DATA, Refusal, RefusalKind};
 use super::removal::{removal, scaled_to_zero};
 use super::renamed::renamed_project;
 use super::unmounted::unmounted_databases;
@@ -10,11 +10,11 @@ use crate::decide::plan::Resource;
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
-    ContainerState, Definition, Desired, DesiredStack, Memory, Observed, SealedSecret,
+    ContainerState, Definition, Desired, DesiredStack, EncryptedSecret, Memory, Observed,
 };
 
-/// All dangers in the stacks, including accepted ones and those that no planned action causes.
-pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+/// All refusals in the stacks, including accepted ones and those that no planned action causes.
+pub fn refusals(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Refusal> {
     let mut found = foreign_projects(desired, observed);
     for renamed in &desired.renamed {
         found.extend(renamed_project(renamed, desired, memory, observed));
@@ -35,11 +35,11 @@ pub fn dangers(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<D
         found.extend(exposing(stack));
     }
     found.extend(unmounted_databases(desired, observed));
-    for danger in found.iter_mut().filter(|it| it.kind == DangerKind::MountMoved) {
+    for refusal in found.iter_mut().filter(|it| it.kind == RefusalKind::MountMoved) {
         // A copy would overwrite what has been written to one of them.
-        if memory.accepted.contains(&once_used(&danger.fingerprint)) {
-            danger.description += "; both places have been used";
-            danger.way_out = "if the new place has the data that you want".to_owned();
+        if memory.accepted.contains(&once_used(&refusal.fingerprint)) {
+            refusal.description += "; both places have been used";
+            refusal.way_out = "if the new place has the data that you want".to_owned();
         }
     }
     found
@@ -72,8 +72,8 @@ fn of_mount(ServiceKey { project, service }: &ServiceKey, target: &str) -> Strin
 
 /// Finds the mounts that a new container would lose. A container that never ran has no data, but a stopped
 /// orphan that returns has, although it counts as missing.
-fn moved_mounts(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
-    let mut found: Vec<Danger> = Vec::new();
+fn moved_mounts(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Refusal> {
+    let mut found: Vec<Refusal> = Vec::new();
     let in_project = observed.containers.iter().filter(|c| c.project == stack.project);
     let returns = |key: ServiceKey| observed.begun.contains(&key) && memory.service(&key).is_none();
     for container in in_project.filter(|c| c.state != ContainerState::Absent || returns(c.key())) {
@@ -83,9 +83,9 @@ fn moved_mounts(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> V
         let image = image.as_ref().and_then(|image| image.volumes.as_ref());
         for mount in &container.mounts {
             let Some((from, to)) = moved(mount, &service.mounts, image) else { continue };
-            let danger = mount_moved(&container.key(), &mount.target, &from, &to);
-            if !found.contains(&danger) && !is_borrowed(mount, stack, name, observed) {
-                found.push(danger);
+            let refusal = mount_moved(&container.key(), &mount.target, &from, &to);
+            if !found.contains(&refusal) && !is_borrowed(mount, stack, name, observed) {
+                found.push(refusal);
             }
         }
     }
@@ -93,7 +93,7 @@ fn moved_mounts(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> V
 }
 
 /// Finds the mounts that containers which are gone had, and that git does not declare. The data outlasts them.
-fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (name, service) in &stack.services {
         let key = ServiceKey::new(&stack.project, name);
@@ -111,9 +111,9 @@ fn mounts_of_removed(stack: &DesiredStack, memory: &Memory, observed: &Observed)
     found
 }
 
-fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Danger {
-    Danger {
-        kind: DangerKind::MountMoved,
+fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Refusal {
+    Refusal {
+        kind: RefusalKind::MountMoved,
         project: key.project.clone(),
         services: BTreeSet::from([key.service.clone()]),
         topology: None,
@@ -124,13 +124,13 @@ fn mount_moved(key: &ServiceKey, target: &str, from: &str, to: &str) -> Danger {
 }
 
 /// Finds the new images that would start empty beside the mounted data.
-fn moved_by_images(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
+fn moved_by_images(stack: &DesiredStack, observed: &Observed) -> Vec<Refusal> {
     let found = stack.services.iter().filter_map(|(name, service)| {
         let image = observed.images.get(&service.image)?;
         let old = image.replaced_volumes.get(&ServiceKey::new(&stack.project, name))?;
         let (from, to) = moved_volumes(&service.mounts, old, image.volumes.as_ref()?)?;
-        Some(Danger {
-            kind: DangerKind::VolumeMoved,
+        Some(Refusal {
+            kind: RefusalKind::VolumeMoved,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,
@@ -153,7 +153,7 @@ fn blank_first_starts(
     desired: &Desired,
     memory: &Memory,
     observed: &Observed,
-) -> Vec<Danger> {
+) -> Vec<Refusal> {
     let is_new = |name: &String| {
         let key = ServiceKey::new(&stack.project, name);
         let mut keys = [Some(key.clone()), desired.former_key(&key)].into_iter().flatten();
@@ -162,13 +162,13 @@ fn blank_first_starts(
     let mut found = Vec::new();
     for (name, blanks) in stack.blanks.iter().filter(|(name, _)| is_new(name)) {
         let variables = blanks.variables.join(", ");
-        let advice = match &blanks.sealed_env {
+        let advice = match &blanks.encrypted_env_advice {
             Some(hint) => format!("set it: {hint}"),
             None => "set it in `.env` or env_file".to_owned(),
         };
         let dependents = blanks.dependents.iter().filter(|name| is_new(name));
-        found.push(Danger {
-            kind: DangerKind::UnsetVariable,
+        found.push(Refusal {
+            kind: RefusalKind::UnsetVariable,
             project: stack.project.clone(),
             services: dependents.chain([name]).cloned().collect(),
             topology: None,
@@ -181,25 +181,32 @@ fn blank_first_starts(
 }
 
 /// A database would keep the ciphertext as its password, which anybody can read in git.
-fn encrypted_secrets(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
-    stack.sealed.iter().map(|SealedSecret { service, file, replaces_plain, dependents }| Danger {
-        kind: if *replaces_plain { DangerKind::SealedInPlace } else { DangerKind::SealedSecret },
-        project: stack.project.clone(),
-        services: dependents.iter().chain([service]).cloned().collect(),
-        topology: None,
-        description: format!("{service} would get {file} as it is, encrypted with sops"),
-        way_out: "set \"decrypt_files\": true and a decrypt_command; or if the program decrypts it"
-            .to_owned(),
-        fingerprint: format!("encrypted_value {}/{service}: {file}", stack.project),
-    })
+fn encrypted_secrets(stack: &DesiredStack) -> impl Iterator<Item = Refusal> {
+    stack.encrypted_files.iter().map(
+        |EncryptedSecret { service, file, replaces_plain, dependents }| Refusal {
+            kind: if *replaces_plain {
+                RefusalKind::EncryptedInPlace
+            } else {
+                RefusalKind::EncryptedSecret
+            },
+            project: stack.project.clone(),
+            services: dependents.iter().chain([service]).cloned().collect(),
+            topology: None,
+            description: format!("{service} would get {file} as it is, encrypted with sops"),
+            way_out:
+                "set \"decrypt_files\": true and a decrypt_command; or if the program decrypts it"
+                    .to_owned(),
+            fingerprint: format!("encrypted_value {}/{service}: {file}", stack.project),
+        },
+    )
 }
 
 /// Finds the compose services whose new image would lack untracked files.
-fn lacking_builds(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
+fn lacking_builds(stack: &DesiredStack, observed: &Observed) -> Vec<Refusal> {
     let found = stack.services.iter().filter_map(|(name, service)| {
         let files = observed.images.get(&service.image)?.build_for(service)?.lacks.as_ref()?;
-        Some(Danger {
-            kind: DangerKind::UntrackedFiles,
+        Some(Refusal {
+            kind: RefusalKind::UntrackedFiles,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,
@@ -214,13 +221,13 @@ fn lacking_builds(stack: &DesiredStack, observed: &Observed) -> Vec<Danger> {
 }
 
 /// Finds adopted containers that differ from git. A new container would lose the difference.
-fn made_otherwise(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Danger> {
+fn made_otherwise(stack: &DesiredStack, memory: &Memory, observed: &Observed) -> Vec<Refusal> {
     let unlike = stack.services.keys().filter_map(|name| {
         let key = ServiceKey::new(&stack.project, name);
         let how = &memory.service(&key).filter(|past| !past.unlike.is_empty())?.unlike;
         let differs = observed.present(&key).iter().any(|c| c.definition != Definition::Declared);
-        differs.then(|| Danger {
-            kind: DangerKind::MadeOtherwise,
+        differs.then(|| Refusal {
+            kind: RefusalKind::MadeOtherwise,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,
@@ -233,12 +240,12 @@ fn made_otherwise(stack: &DesiredStack, memory: &Memory, observed: &Observed) ->
 }
 
 /// Finds the compose services that request host privileges beyond those allowed.
-fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
+fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Refusal> {
     let beyond = stack.services.iter().filter(|(_, service)| !service.policy.beyond.is_empty());
     beyond.map(|(name, service)| {
         let asked = service.policy.beyond.join(", ");
-        Danger {
-            kind: DangerKind::NotAllowed,
+        Refusal {
+            kind: RefusalKind::NotAllowed,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,
@@ -251,13 +258,13 @@ fn not_allowed(stack: &DesiredStack) -> impl Iterator<Item = Danger> {
 
 /// Finds the compose services that could write a directory of renew, except those that are already
 /// refused as not allowed.
-pub fn exposing(stack: &DesiredStack) -> Vec<Danger> {
+pub fn exposing(stack: &DesiredStack) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (name, service) in
         stack.services.iter().filter(|(_, service)| service.policy.beyond.is_empty())
     {
-        found.extend(service.policy.exposes.iter().map(|directory| Danger {
-            kind: DangerKind::ExposesRepository,
+        found.extend(service.policy.exposes.iter().map(|directory| Refusal {
+            kind: RefusalKind::ExposesRepository,
             project: stack.project.clone(),
             services: BTreeSet::from([name.clone()]),
             topology: None,
@@ -291,7 +298,7 @@ fn is_borrowed(mount: &Mount, stack: &DesiredStack, name: &str, observed: &Obser
 ///
 /// Compose applies a changed network by stopping everything on it, and a changed volume by asking
 /// to delete it. Done for a part of the stack, the first wedges and the second loses data.
-pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
+pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Refusal> {
     let Some(past) = memory.projects.get(&stack.project) else { return Vec::new() };
     let mut found = Vec::new();
     for (name, hash) in &stack.topology {
@@ -301,7 +308,7 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
         let real = stack.real_names.get(name).cloned().unwrap_or_else(|| name.to_string());
         let (kind, description, way_out) = if name.is_volume() {
             (
-                DangerKind::Volume,
+                RefusalKind::Volume,
                 format!("{name} ({real}) is declared differently now; the existing one is kept"),
                 format!(
                     "look at `docker volume inspect {real}` and, in your own clone, `docker compose \
@@ -311,14 +318,14 @@ pub fn changed_topology(stack: &DesiredStack, memory: &Memory) -> Vec<Danger> {
             )
         } else {
             (
-                DangerKind::Network,
+                RefusalKind::Network,
                 format!("{name} ({real}) changed, which is done for the whole stack or not at all"),
                 "change a network in a commit of its own, since other changes may keep a rollback \
                  from undoing it; if the whole stack may stop and be recreated"
                     .to_owned(),
             )
         };
-        found.push(Danger {
+        found.push(Refusal {
             kind,
             project: stack.project.clone(),
             services: stack.services.keys().cloned().collect(),
@@ -338,15 +345,15 @@ pub fn topology_fingerprint(project: &str, name: &Resource, from: &str, to: &str
 
 /// Finds the projects that belong to another directory: another checkout of the same name, or this
 /// one before it was moved. One container of ours makes a project ours. A container that was
-/// recreated from elsewhere is drift, not another project. One that is free to move is no danger.
-fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
+/// recreated from elsewhere is drift, not another project. One that is free to move is no refusal.
+fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
     let ours: BTreeSet<&str> = observed
         .containers
         .iter()
         .filter(|c| c.working_dir.as_ref().is_none_or(|dir| desired.directories.contains(dir)))
         .map(|container| container.project.as_str())
         .collect();
-    let mut found: Vec<Danger> = Vec::new();
+    let mut found: Vec<Refusal> = Vec::new();
     for container in observed.containers.iter().filter(|c| c.definition == Definition::Known) {
         let Some(other) = &container.working_dir else { continue };
         let stack = desired.stacks.iter().find(|stack| stack.project == container.project);
@@ -357,9 +364,9 @@ fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
         if renamed || is_free || ours.contains(stack.project.as_str()) {
             continue;
         }
-        let danger = mismatch(stack, other);
-        if !found.contains(&danger) {
-            found.push(danger);
+        let refusal = mismatch(stack, other);
+        if !found.contains(&refusal) {
+            found.push(refusal);
         }
     }
     found
@@ -368,7 +375,7 @@ fn foreign_projects(desired: &Desired, observed: &Observed) -> Vec<Danger> {
 /// Adds the compose services that have lost their containers, which mounted files of another
 /// directory. Only the record shows that new ones would leave those behind.
 fn add_files_elsewhere(
-    found: &mut Vec<Danger>,
+    found: &mut Vec<Refusal>,
     stack: &DesiredStack,
     desired: &Desired,
     memory: &Memory,
@@ -383,20 +390,21 @@ fn add_files_elsewhere(
         if !past.binds_elsewhere.iter().any(moves) {
             continue;
         }
-        let danger = Danger { services: BTreeSet::from([name.clone()]), ..mismatch(stack, other) };
-        match found.iter_mut().find(|known| known.fingerprint == danger.fingerprint) {
+        let refusal =
+            Refusal { services: BTreeSet::from([name.clone()]), ..mismatch(stack, other) };
+        match found.iter_mut().find(|known| known.fingerprint == refusal.fingerprint) {
             Some(whole) if whole.services.is_empty() => {}
-            Some(known) => known.services.extend(danger.services),
-            None => found.push(danger),
+            Some(known) => known.services.extend(refusal.services),
+            None => found.push(refusal),
         }
     }
 }
 
-/// The danger of a project whose containers belong to the `other` directory.
-fn mismatch(stack: &DesiredStack, other: &str) -> Danger {
+/// The refusal of a project whose containers belong to the `other` directory.
+fn mismatch(stack: &DesiredStack, other: &str) -> Refusal {
     let DesiredStack { project, directory, .. } = stack;
-    Danger {
-        kind: DangerKind::ProjectMismatch,
+    Refusal {
+        kind: RefusalKind::ProjectMismatch,
         project: project.clone(),
         services: BTreeSet::new(),
         topology: None,

@@ -1,4 +1,4 @@
-//! The dangers that the data guard knows. Plain values.
+//! The refusals that the data guard knows. Plain values.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ pub(super) const MOVE_DATA: &str = "if the data is needed, move it by hand durin
 
 /// A change that renew does not make without an operator's consent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Danger {
-    /// The kind of danger.
-    pub kind: DangerKind,
+pub struct Refusal {
+    /// The kind of refusal.
+    pub kind: RefusalKind,
     /// The compose project it is about.
     pub project: String,
     /// The compose services whose change is refused. Empty means all, removals included.
@@ -25,13 +25,13 @@ pub struct Danger {
     pub description: String,
     /// Advice for the operator.
     pub way_out: String,
-    /// Identifies this danger for `renew accept`. Contains no secret.
+    /// Identifies this refusal for `renew accept`. Contains no secret.
     pub fingerprint: String,
 }
 
-/// The kinds of [`Danger`].
+/// The kinds of [`Refusal`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DangerKind {
+pub enum RefusalKind {
     /// A writable mount would be dropped or point elsewhere.
     MountMoved,
     /// Git would replace a tracked file that was written on this host.
@@ -63,9 +63,9 @@ pub enum DangerKind {
     /// The branch has lost commits since data was restored on this host.
     BranchMovedBack,
     /// A new container would get ciphertext as a secret.
-    SealedSecret,
+    EncryptedSecret,
     /// The file of a secret that containers have would turn into ciphertext.
-    SealedInPlace,
+    EncryptedInPlace,
     /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
     DataInContainer,
     /// The first build by renew would lack files that the build by hand could see.
@@ -75,30 +75,30 @@ pub enum DangerKind {
     LeftByUpgrade,
 }
 
-impl DangerKind {
+impl RefusalKind {
     /// The public word.
     pub fn name(self) -> &'static str {
         match self {
-            DangerKind::MountMoved | DangerKind::VolumeMoved => "mount_moved",
-            DangerKind::WrittenFile => "written_file",
-            DangerKind::ProjectMismatch => "project_mismatch",
-            DangerKind::ProjectRenamed | DangerKind::ProjectLeft => "project_renamed",
-            DangerKind::Network | DangerKind::Volume => "topology",
-            DangerKind::MadeOtherwise => "made_otherwise",
-            DangerKind::NotAllowed => "not_allowed",
-            DangerKind::ExposesRepository => "exposes_repository",
-            DangerKind::UnsetVariable => "unset_variable",
-            DangerKind::Removal => "removal",
-            DangerKind::SealedSecret | DangerKind::SealedInPlace => "encrypted_value",
-            DangerKind::BranchMovedBack => "branch_moved_back",
-            DangerKind::DataInContainer => Database::REFUSAL,
-            DangerKind::UntrackedFiles => "untracked_files",
-            DangerKind::LeftByUpgrade => "left_by_upgrade",
+            RefusalKind::MountMoved | RefusalKind::VolumeMoved => "mount_moved",
+            RefusalKind::WrittenFile => "written_file",
+            RefusalKind::ProjectMismatch => "project_mismatch",
+            RefusalKind::ProjectRenamed | RefusalKind::ProjectLeft => "project_renamed",
+            RefusalKind::Network | RefusalKind::Volume => "topology",
+            RefusalKind::MadeOtherwise => "made_otherwise",
+            RefusalKind::NotAllowed => "not_allowed",
+            RefusalKind::ExposesRepository => "exposes_repository",
+            RefusalKind::UnsetVariable => "unset_variable",
+            RefusalKind::Removal => "removal",
+            RefusalKind::EncryptedSecret | RefusalKind::EncryptedInPlace => "encrypted_value",
+            RefusalKind::BranchMovedBack => "branch_moved_back",
+            RefusalKind::DataInContainer => Database::REFUSAL,
+            RefusalKind::UntrackedFiles => "untracked_files",
+            RefusalKind::LeftByUpgrade => "left_by_upgrade",
         }
     }
 }
 
-impl Danger {
+impl Refusal {
     /// Its network or volume in words, as in `network default`. Empty for other kinds.
     pub fn topology_in_words(&self) -> String {
         self.topology.as_ref().map(Resource::to_string).unwrap_or_default()
@@ -116,36 +116,38 @@ impl Danger {
         format!("{}: {prefix}{}", self.kind.name(), self.description)
     }
 
-    /// Returns true if `action` would cause this danger.
+    /// Returns true if `action` would cause this refusal.
     pub fn is_caused_by(&self, action: &Action) -> bool {
         let named = self.services.is_empty() || self.services.contains(&action.compose_service);
         let causes = match self.kind {
-            DangerKind::ProjectLeft | DangerKind::Removal => action.step == Step::Remove,
-            DangerKind::MountMoved | DangerKind::WrittenFile if action.image.running.is_none() => {
+            RefusalKind::ProjectLeft | RefusalKind::Removal => action.step == Step::Remove,
+            RefusalKind::MountMoved | RefusalKind::WrittenFile
+                if action.image.running.is_none() =>
+            {
                 action.makes()
             }
-            DangerKind::MountMoved | DangerKind::WrittenFile | DangerKind::MadeOtherwise => {
+            RefusalKind::MountMoved | RefusalKind::WrittenFile | RefusalKind::MadeOtherwise => {
                 action.step == Step::Recreate
             }
-            DangerKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
-            DangerKind::DataInContainer => action.deletes(),
-            DangerKind::UntrackedFiles => action.builds(),
-            DangerKind::BranchMovedBack | DangerKind::LeftByUpgrade => false,
+            RefusalKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
+            RefusalKind::DataInContainer => action.deletes(),
+            RefusalKind::UntrackedFiles => action.builds(),
+            RefusalKind::BranchMovedBack | RefusalKind::LeftByUpgrade => false,
             // The file must not move, whatever `files_action` makes of that.
-            DangerKind::SealedInPlace => action.step != Step::Remove,
+            RefusalKind::EncryptedInPlace => action.step != Step::Remove,
             // A pull brings another image, which is judged by the plan after it.
-            DangerKind::VolumeMoved => action.makes() && !action.pull,
+            RefusalKind::VolumeMoved => action.makes() && !action.pull,
             // Otherwise the plan would advise the operator to build it.
-            DangerKind::NotAllowed if action.step == Step::Nothing => {
+            RefusalKind::NotAllowed if action.step == Step::Nothing => {
                 action.reason == Reason::NeedsBuild
             }
-            DangerKind::NotAllowed
-            | DangerKind::ProjectRenamed
-            | DangerKind::Network
-            | DangerKind::Volume
-            | DangerKind::UnsetVariable
-            | DangerKind::SealedSecret
-            | DangerKind::ExposesRepository => action.makes(),
+            RefusalKind::NotAllowed
+            | RefusalKind::ProjectRenamed
+            | RefusalKind::Network
+            | RefusalKind::Volume
+            | RefusalKind::UnsetVariable
+            | RefusalKind::EncryptedSecret
+            | RefusalKind::ExposesRepository => action.makes(),
         };
         self.project == action.project && named && causes
     }

@@ -12,7 +12,7 @@ use crate::context::Context;
 use renew_base::sys::disk::files::Files;
 use renew_clients::connections::Clients;
 use renew_core::state::{Record, StateDir, releases};
-use renew_stacks::model::storage::opened;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::stack::Stacks;
 
 /// Deletes the decrypted files that a service no longer needs, and updates their list (`opened`) in
@@ -26,7 +26,7 @@ pub fn tidy(
 ) -> bool {
     // The files that git's version of the stacks uses.
     let mut needed: BTreeSet<PathBuf> =
-        stacks.list.iter().flat_map(|it| it.resolved.opened.values().cloned()).collect();
+        stacks.list.iter().flat_map(|it| it.resolved.plain_places.values().cloned()).collect();
     // All of them are listed already, and no new release can have made a listed file obsolete.
     if needed.is_subset(&new_record.decrypted_files)
         && (new_record.decrypted_files.is_empty() || new_record.release == old_record.release)
@@ -37,7 +37,7 @@ pub fn tidy(
     let earlier = releases::load(&cx.state, service);
     let all = earlier.iter().flat_map(|it| it.services()).chain(new_record.services());
     needed.extend(all.flat_map(|(_, past)| {
-        opened::of_definition(&past.definition).into_values().map(PathBuf::from)
+        decrypted::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
     let unneeded = &new_record.decrypted_files - &needed;
     // A file that cannot be deleted yet stays in the list, so that a later run tries again.

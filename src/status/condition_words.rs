@@ -8,7 +8,7 @@ use renew_core::state::history::ProblemSince;
 
 /// A condition that an operator should look at.
 #[derive(Debug, Clone, Serialize)]
-pub struct Attention {
+pub struct ConditionWords {
     /// The service concerned; `None` for renew as a whole.
     pub service: Option<String>,
     /// That of an [error](errors.md), or `not_running`, `down`, `held`, `paused`, `gate` (too
@@ -25,15 +25,15 @@ pub struct Attention {
     pub meanwhile: Option<String>,
 }
 
-impl Attention {
+impl ConditionWords {
     /// Describes a condition whose start is unknown.
     pub fn new(
         service: Option<&str>,
         reason: &str,
         message: impl Into<String>,
         resolution: impl Into<String>,
-    ) -> Attention {
-        Attention {
+    ) -> ConditionWords {
+        ConditionWords {
             service: service.map(str::to_owned),
             reason: reason.to_owned(),
             message: message.into(),
@@ -44,20 +44,21 @@ impl Attention {
     }
 
     /// Sets its start.
-    pub fn began(self, since: DateTime<Utc>) -> Attention {
-        Attention { since: Some(since), ..self }
+    pub fn began(self, since: DateTime<Utc>) -> ConditionWords {
+        ConditionWords { since: Some(since), ..self }
     }
 
     /// Describes a stored problem of a service, or of renew as a whole.
-    pub fn from_stored(service: Option<&str>, stored: ProblemSince) -> Attention {
+    pub fn from_stored(service: Option<&str>, stored: ProblemSince) -> ConditionWords {
         let ProblemSince { problem, since } = stored;
-        Attention::new(service, &problem.reason, problem.message, problem.resolution).began(since)
+        ConditionWords::new(service, &problem.reason, problem.message, problem.resolution)
+            .began(since)
     }
 }
 
-impl From<Problem> for Attention {
-    fn from(problem: Problem) -> Attention {
+impl From<Problem> for ConditionWords {
+    fn from(problem: Problem) -> ConditionWords {
         let Parts { cause, message, resolution, .. } = problem.without_secrets().into_parts();
-        Attention::new(None, cause.key(), message, resolution)
+        ConditionWords::new(None, cause.key(), message, resolution)
     }
 }

@@ -1,9 +1,9 @@
-//! Records which part of a commit a resolved stack depends on. That part is the stack's footprint.
+//! Records which part of a commit a resolved stack depends on. That part is the stack's input set.
 //!
 //! Resolving a stack costs a run of `docker compose config`, so the result, the model, is cached.
 //! If the cache were keyed by the commit, every push would resolve every stack again. A key of only
 //! the files that compose has read would be wrong, because a commit can also change a model by
-//! adding a file that was missing. So a footprint has every path that was looked up for the stack,
+//! adding a file that was missing. So an input set has every path that was looked up for the stack,
 //! whether it was found or not.
 //!
 //! Suppose that `shop/compose.yaml` mounts the folder `shop/conf`, and that there is no
@@ -20,7 +20,7 @@
 //!    means that the commit does not touch the stack. This step needs neither compose nor an
 //!    export.
 //!
-//! If renew cannot tell which files compose reads, the footprint is the whole tree.
+//! If renew cannot tell which files compose reads, the input set is the whole tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -32,10 +32,10 @@ use renew_base::key_text::KeyText;
 use renew_base::sys::sha256::sha256;
 use renew_clients::git::Commit;
 use renew_clients::git::{self, EntryKind, Git, Listing};
-use renew_core::state::Footprint;
+use renew_core::state::InputSet;
 use renew_core::state::{Recipe, Resolved};
 
-/// Returns the footprint of the stack that was just resolved in the `export` of `tree`.
+/// Returns the input set of the stack that was just resolved in the `export` of `tree`.
 ///
 /// The paths that the stack's containers mount and that its builds use count with everything below
 /// them.
@@ -45,9 +45,9 @@ pub fn take(
     tree: &str,
     spec: &StackSpec,
     mount_and_build_paths: &BTreeSet<String>,
-) -> Footprint {
+) -> InputSet {
     let trail = export.trail();
-    let footprint = Footprint {
+    let input_set = InputSet {
         tree: tree.to_owned(),
         paths: trail.paths(),
         // The empty path stands for the whole tree.
@@ -60,7 +60,7 @@ pub fn take(
         env_names: trail.depends_on_all_paths().then(|| env_names(git, spec)),
         sha256: String::new(),
     };
-    Footprint { sha256: hash(git, &footprint, tree, export.listing()), ..footprint }
+    InputSet { sha256: hash(git, &input_set, tree, export.listing()), ..input_set }
 }
 
 /// The id of the `commit`, if the compose files or the `other_texts` of a stack name its variable.
@@ -84,19 +84,19 @@ pub fn whole_paths(
     mounted.iter().chain(built).cloned().chain(commit.map(|_| String::new())).collect()
 }
 
-/// Hashes what `tree` has at the paths of a `footprint`.
+/// Hashes what `tree` has at the paths of a `input_set`.
 ///
 /// The hash is stored with the cached model, so the format of the hashed text must not change.
-pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, tree_listing: &Listing) -> String {
+pub fn hash(git: &Git<'_>, input_set: &InputSet, tree: &str, tree_listing: &Listing) -> String {
     // Git may convert a file on checkout, and compose reads the converted file. The conversion also
     // depends on `.git/info/attributes` and on the filter programs in git's settings. No commit has
     // those files, so their stamps (size, times and inode) are part of the hash.
     let mut text = git::worktree::filtered::attributes_stamp(git).key_text();
-    if footprint.is_filtered {
+    if input_set.is_filtered {
         text += &git::worktree::filtered::settings_stamps(git).key_text();
     }
-    for path in footprint.paths.union(&footprint.whole) {
-        let is_whole = footprint.whole.contains(path);
+    for path in input_set.paths.union(&input_set.whole) {
+        let is_whole = input_set.whole.contains(path);
         let (kind, oid) = match tree_listing.entry(path).map(|entry| (entry.kind, entry.oid)) {
             None if is_whole && path.is_empty() => ("tree", tree),
             None => ("absent", ""),
@@ -118,7 +118,7 @@ pub fn hash(git: &Git<'_>, footprint: &Footprint, tree: &str, tree_listing: &Lis
 /// Lists the possible env files in the stack's folder of the working tree: all names that contain
 /// "env", converted to lower case.
 ///
-/// A footprint has this list when the files that compose reads are unknown. An optional env file
+/// An input set has this list when the files that compose reads are unknown. An optional env file
 /// may then appear on the host without any commit, and the changed list outdates the model.
 pub fn env_names(git: &Git<'_>, spec: &StackSpec) -> BTreeSet<String> {
     let names = fs::read_dir(git.top().join(spec.folder())).into_iter().flatten().flatten();
