@@ -55,7 +55,7 @@ pub use types::{
 };
 pub use unmounted::UnmountedData;
 pub use unmounted::{Database, DatabaseFormat};
-pub use waits::{HealingPlan, at_rest, is_change, put_off, resting};
+pub use waits::{HealingPlan, is_change, put_off, resting};
 
 use dependents::follow;
 

@@ -3,7 +3,7 @@
 
 use super::super::{
     Action, Changes, Heal, HealingPlan, Join, Joined, Mount, MountSource, Parent, Shared, Tie,
-    at_rest, put_off,
+    put_off, waits::at_rest,
 };
 use super::{ContainerState, World, container, decide, plan, service, world};
 use crate::decide::effective_version::{WaitList, Waiter, Why};

@@ -1,7 +1,7 @@
 //! Table tests of what the operator allows.
 
 use super::super::{
-    Action, Changes, FilesAction, Heal, HealingPlan, Reason, Step, at_rest, put_off,
+    Action, Changes, FilesAction, Heal, HealingPlan, Reason, Step, put_off, waits::at_rest,
 };
 use super::{
     BTreeMap, ContainerState, ImageFact, Lifetime, Orphans, Registry, World, container, decide,
