@@ -36,3 +36,15 @@ impl Random {
         &from[usize::try_from(self.between(0, last)).expect("not negative")]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Random;
+
+    /// The seeded tests of all crates draw other cases if these change.
+    #[test]
+    fn the_numbers_are_those_of_splitmix64() {
+        let mut random = Random::new(0);
+        assert_eq!([random.draw(), random.draw()], [0xE220_A839_7B1D_CDAF, 0x6E78_9E6A_A1B9_65F4]);
+    }
+}
