@@ -4,8 +4,9 @@
 //! facts outlast that, so the pass owns them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use renew_base::sys::threads::mutex::locked;
 use renew_clients::docker::engine::ContainerId;
 use renew_clients::docker::unmounted::Search;
 
@@ -65,8 +66,4 @@ impl PassFacts {
     pub fn take_overtaken(&self) -> Vec<String> {
         std::mem::take(&mut locked(&self.0.overtaken))
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
