@@ -58,8 +58,13 @@ pub(super) fn build(
     // The build has a home of its own, but the operator's mirrors and proxies still apply.
     let linked = Files::OWN.link(&cargo_home().join("config.toml"), &scratch.join("config.toml"));
     linked.map_err(|cause| failed(cause.to_string()))?;
-    let jobs = exec.run(&tool("sh", VERSION_TIMEOUT).args(["-c", JOBS_SCRIPT]));
-    let jobs = jobs.map_err(|error| failed(error.to_string()))?.text();
+    let run = |job: &Job| match exec.run(job) {
+        Ok(done) if done.ok() => Ok(done),
+        Ok(done) => Err(failed(first_error(&done))),
+        Err(ExecError::Cancelled) => Err(Problem::interrupted()),
+        Err(error) => Err(failed(error.to_string())),
+    };
+    let jobs = run(&tool("sh", VERSION_TIMEOUT).args(["-c", JOBS_SCRIPT]))?.text();
     let job = tool("nice", BUILD_TIMEOUT)
         .args(["-n", "19", "cargo", "install", "--locked", "--git", &url, "--tag", &tag, "--root"])
         .arg(scratch)
@@ -69,13 +74,9 @@ pub(super) fn build(
         .env("CARGO_NET_GIT_FETCH_WITH_CLI", "true")
         .env("GIT_TERMINAL_PROMPT", "0");
     log::info!("building renew {version} with Rust {rust}");
-    match exec.run(&Job { record: Some(child_record), ..job }) {
-        Ok(done) if done.ok() => read_bounded(&scratch.join("bin/renew"), BINARY_BYTES_MAX)
-            .map_err(|cause| failed(format!("bin/renew: {cause}"))),
-        Ok(done) => Err(failed(first_error(&done))),
-        Err(ExecError::Cancelled) => Err(Problem::interrupted()),
-        Err(error) => Err(failed(error.to_string())),
-    }
+    run(&Job { record: Some(child_record), ..job })?;
+    read_bounded(&scratch.join("bin/renew"), BINARY_BYTES_MAX)
+        .map_err(|cause| failed(format!("bin/renew: {cause}")))
 }
 
 /// Finds the `rust-version` of a manifest. Cargo itself enforces one that is written unusually.

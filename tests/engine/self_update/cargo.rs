@@ -29,6 +29,8 @@ fn a_version_built_by_cargo_gets_a_slot_and_a_trial() {
     update().fails_with("MiB free in");
     site.amend_config(|config| config["disk_floor"] = json!("0"));
     update().fails_with("no_such_function");
+    site.sh("ln -s /bin/sh /usr/bin/nice $(rustc --print sysroot)/bin/* only");
+    site.renew_with(["self-update"], &[("PATH", &only_git)]).fails_with("awk: not found");
 
     let command = format!("std::process::Command::new({:?})", patched(4));
     let body = format!(
