@@ -174,6 +174,12 @@ fn adopt_dropped(
     Ok(())
 }
 
+/// The compose files of a stack, and the other files in git that compose reads for it.
+fn defining_files(stack: &Stack) -> BTreeSet<String> {
+    let listed = stack.spec.files.iter().map(|file| file.to_string_lossy().into_owned());
+    listed.chain(stack.resolved.tracked.keys().cloned()).collect()
+}
+
 /// The compose services of a stack that have containers but no record, attempt or quarantine.
 fn find_unrecorded(
     cx: &Context<'_>,
@@ -279,10 +285,8 @@ impl StackTakeover<'_> {
         }
         // Try the last commits that changed a file of the stack, until both goals are met.
         let n_checked_out = self.others.len();
-        let (read, listed) = (&stack.resolved.tracked, stack.spec.files.iter());
-        let listed = listed.map(|file| file.to_string_lossy().into_owned());
-        let files: BTreeSet<String> =
-            listed.chain(read.keys().chain(self.files_behind()).cloned()).collect();
+        let mut files = defining_files(stack);
+        files.extend(self.files_behind().cloned());
         for commit in cx.git.last_changes(target, &files, COMMITS_MAX)? {
             if self.knows_files_on_disk() && (!can_confirm || self.explains_all(all_unrecorded)) {
                 break;

@@ -16,6 +16,8 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
+use chrono::{DateTime, Utc};
+
 use super::handle::Git;
 pub use description::Commit;
 use listing::{EntryKind, Listing, TreeEntry};
@@ -161,6 +163,20 @@ impl Git<'_> {
         let text = self.check(&args)?.text();
         let pairs = text.lines().filter_map(|line| line.split_once(' '));
         Ok(pairs.map(|(id, tree)| Commit::new(id, tree)).collect())
+    }
+
+    /// The last commit on the branch up to this one that was made no later than a `time`.
+    ///
+    /// # Errors
+    /// When git cannot read them.
+    pub fn last_before(
+        &self,
+        commit: &str,
+        time: DateTime<Utc>,
+    ) -> Result<Option<String>, Problem> {
+        let limit = format!("--min-age={}", time.timestamp());
+        let found = self.check(&["rev-list", "-1", "--first-parent", &limit, commit, "--"])?;
+        Ok(found.text().lines().next().map(str::to_owned))
     }
 
     /// The last commit up to this one that wrote a line with a `word` of letters and digits in some `files`.

@@ -5,11 +5,15 @@
 //! `admin`, and a pushed one does not. `admin` then becomes part of the first release, so that its
 //! removal is a change like any other: it can wait for approval, and a rollback undoes it. A
 //! container that the checked-out commit does not run was added by hand, and is left alone.
+//!
+//! The folder of the container may be gone, or its commit may not resolve. Then the container counts
+//! as started from what the branch declared when it was created.
 
 use std::collections::BTreeSet;
 
 use super::old_folder::StartedFrom;
 use super::origin::Origin;
+use super::{COMMITS_MAX, defining_files};
 use crate::context::Context;
 use renew_base::problem::{Problem, Trouble};
 use renew_clients::docker::engine::Container;
@@ -44,12 +48,18 @@ pub fn find(
         if stacks.declares_in(&container.key()) {
             continue;
         }
-        let commit = checked_out_for(cx, record, &container)?;
-        let Some(commit) = commit.filter(|it| it.id != cx.target.id) else { continue };
-        if let Some(known) = all.iter_mut().find(|it| it.origin.commit == commit.id) {
-            known.names.insert(container.compose_service);
-        } else if let Some(origin) = stack_at(cx, service, stacks, stack, &commit)? {
-            all.push(Dropped { origin, names: BTreeSet::from([container.compose_service]) });
+        let checked_out = checked_out_for(cx, record, &container)?;
+        if checked_out.as_ref().is_some_and(|it| it.id == cx.target.id) {
+            continue;
+        }
+        for commit in checked_out.into_iter().chain(versions_before(cx, stack, &container)?) {
+            if let Some(known) = all.iter_mut().find(|it| it.origin.commit == commit.id) {
+                known.names.insert(container.compose_service);
+                break;
+            } else if let Some(origin) = stack_at(cx, service, stacks, stack, &commit)? {
+                all.push(Dropped { origin, names: BTreeSet::from([container.compose_service]) });
+                break;
+            }
         }
     }
     for Dropped { origin, names } in &mut all {
@@ -78,6 +88,17 @@ fn checked_out_for(
     }
     let position = cx.worktree.position();
     Ok(Some(position.before.unwrap_or(position.head)))
+}
+
+/// The last commits that changed a stack before a container was created, newest first.
+fn versions_before(
+    cx: &Context<'_>,
+    stack: &Stack,
+    container: &Container,
+) -> Result<Vec<Commit>, Problem> {
+    let Some(created) = container.created else { return Ok(Vec::new()) };
+    let Some(head) = cx.git.last_before(&cx.target.id, created)? else { return Ok(Vec::new()) };
+    cx.git.last_changes(&head, &defining_files(stack), COMMITS_MAX)
 }
 
 /// The stack at a commit, unless that may not be deployed or does not resolve.

@@ -255,6 +255,31 @@ fn a_new_clone_lets_the_stale_build_and_the_removal_of_an_older_folder_wait_for_
 }
 
 #[test]
+fn a_removal_waits_although_the_old_folder_is_gone_or_has_a_broken_commit() {
+    for old_folder in ["rm -rf old", "git -C old/SANDBOX pull -q"] {
+        let Some(sandbox) = three_pushed() else { return };
+        up_in_old_clone(&sandbox, "up -d");
+        sandbox.write("debug.yaml", &sandbox.fill("services: {debug: {image: 'IMAGES/web:1'}}"));
+        // Commits have their time in seconds.
+        shell(
+            &sandbox,
+            "cd old/SANDBOX; docker compose -f compose.yaml -f ../../debug.yaml up -d debug; sleep 1",
+        );
+        sandbox.commit(&[("compose.yaml", "services: [")], "A typo");
+        shell(&sandbox, old_folder);
+        let stack = THREE.replace("  cache:\n    image: IMAGES/cache:1\n", "");
+        sandbox.commit(&[("compose.yaml", &stack)], "No cache");
+        init_new_clone(&sandbox);
+        sandbox.renew(["sync"]).expect(0).shows(&["needs_approval"]);
+        assert_eq!((names(&sandbox), waits(&sandbox)), ("cache db debug web".to_owned(), true));
+
+        sandbox.renew(["approve", "remote"]).expect(0);
+        sandbox.renew(["sync"]).expect(0);
+        assert_eq!((names(&sandbox), waits(&sandbox)), ("db debug web".to_owned(), false));
+    }
+}
+
+#[test]
 fn a_new_clone_trusts_a_build_only_if_the_old_folder_shows_the_same_sources() {
     for is_gone in [false, true] {
         let Some(sandbox) = shop::pushed(json!({})) else { return };
