@@ -120,6 +120,16 @@ fn an_error_leaves_a_part_unknown_and_the_rest_readable() {
 }
 
 #[test]
+fn many_spellings_that_only_compose_reads_hide_no_later_key() {
+    for value in ["\"x\"# comment", "[tar, -czf, -, /data]"] {
+        let services = String::from_iter((0..500).map(|n| format!("  s{n}:\n    k: {value}\n")));
+        let read = Yaml::read(&format!("services:\n{services}name: shop"));
+        let yaml = read.unwrap_err().known_part();
+        assert_eq!((yaml.keys(&["services"]).len(), yaml.value(&["name"])), (500, Some("shop")));
+    }
+}
+
+#[test]
 fn a_stack_with_an_unknown_part_is_left_to_compose() {
     for (text, expected) in [
         ("services:\n  web: {command: [@], image: w}", true),

@@ -11,8 +11,9 @@ use super::plain::lines;
 /// The parser takes the first for the end of the text, and only compose takes the others for line
 /// breaks (yaml.org/spec/1.1, b-char).
 const MISREAD: [char; 4] = ['\0', '\u{85}', '\u{2028}', '\u{2029}'];
-/// How often the parser starts again after an error. Each attempt may scan the rest of the text.
-const RESUMPTIONS_MAX: usize = 16;
+/// The bound on the work after errors. The parser starts again after each, and may then scan the rest
+/// of the text.
+const RESCANNED_BYTES_MAX: usize = 16 << 20;
 /// The spellings of null without quotes (yaml.org/type/null).
 const NULLS: [&str; 4] = ["~", "null", "Null", "NULL"];
 
@@ -64,15 +65,15 @@ impl<'t> Tree<'t> {
         if builder.read(text, 1).is_some() {
             return Tree { is_whole: !text.contains(MISREAD), ..builder.tree };
         }
-        let (mut first_line, mut attempts_left) = (1, RESUMPTIONS_MAX);
+        let (mut first_line, mut n_rescanned) = (1, 0);
         for (number, line) in (1..).zip(lines(text)) {
             let last_read = builder.tree.nodes.last().map_or(0, |node| node.line);
             if number <= last_read.max(first_line) || !builder.close_down_to(line) {
                 continue;
             }
-            (first_line, attempts_left) = (number, attempts_left - 1);
-            let offset = line.as_ptr().addr() - text.as_ptr().addr();
-            if builder.read(&text[offset..], number).is_some() || attempts_left == 0 {
+            let rest = &text[line.as_ptr().addr() - text.as_ptr().addr()..];
+            (first_line, n_rescanned) = (number, n_rescanned + rest.len());
+            if builder.read(rest, number).is_some() || n_rescanned >= RESCANNED_BYTES_MAX {
                 break;
             }
         }
