@@ -16,7 +16,7 @@ use crate::resolve::export::selection::is_yaml_or_env;
 use renew_base::sys::disk::path::{PATH_BYTES_MAX, normal};
 use renew_base::text::yaml::{Word, Yaml, words};
 
-/// Keys of compose files whose values are files that compose itself reads.
+/// Keys of compose files whose values may be files that compose itself reads.
 const KEYS: &[&str] = &["env_file", "extends", "file", "include", "label_file", "path"];
 
 /// The kernel's virtual file systems. Compose files name paths there, but none is an input.
@@ -42,7 +42,8 @@ pub fn named_files(text: &str, folders: &[&Path], variables: &Variables) -> BTre
     paths
 }
 
-/// The values of [`KEYS`]. If a part of the text is unknown, the words that may be such values too.
+/// The values that name a file for compose to read. If a part of the text is unknown, the words that
+/// may be such values too.
 fn written_names(text: &str) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     let yaml = Yaml::read(text).unwrap_or_else(|incomplete| {
@@ -53,12 +54,20 @@ fn written_names(text: &str) -> BTreeSet<String> {
         }
         incomplete.known_part()
     });
-    for scalar in yaml.scalars() {
-        if scalar.keys.last().is_some_and(|key| KEYS.contains(&key.as_str())) {
-            names.insert(scalar.value.trim().to_owned());
-        }
-    }
+    let read = yaml.scalars().iter().filter(|scalar| names_an_input(&scalar.keys));
+    names.extend(read.map(|scalar| scalar.value.trim().to_owned()));
     names
+}
+
+/// Returns true if compose reads the file that stands under these `keys`. It does not read the
+/// `file` of a secret, nor the `path` that `develop` watches.
+fn names_an_input(keys: &[String]) -> bool {
+    matches!(
+        Vec::from_iter(keys.iter().map(String::as_str))[..],
+        [.., "env_file" | "label_file" | "include"]
+            | [.., "env_file" | "include", "path"]
+            | [.., "extends", "file"]
+    )
 }
 
 /// Interpolates variables as compose does (compose-go `template/template.go`): `$NAME`, `${NAME}`,
@@ -220,6 +229,8 @@ services:
       - ${STAGE-no}.txt
     depends_on:
       - db
+    develop: {watch: [{path: ./data, action: rebuild}]}
+secrets: {key: {file: ./data/key}}
 ";
         let found = named_files(text, &[Path::new("/repo/app")], &variables("NAME=x"));
         let found: Vec<String> = found.iter().map(|path| path.display().to_string()).collect();
