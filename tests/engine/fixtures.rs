@@ -1,6 +1,7 @@
 //! Stacks and sandboxes that many tests start from.
 
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::{LazyLock, Mutex};
 
 use crate::support::{Output, Sandbox};
 
@@ -62,14 +63,14 @@ pub fn shell(sandbox: &Sandbox, script: &str) -> Output {
     sandbox.renew_by_shell(&sandbox.fill(&format!("set -e; {script}")), []).expect(0)
 }
 
-/// The first three octets of a subnet that no other test uses: one of 8,192 in 10.128.0.0/11, chosen by the
-/// sandbox's id. `n`, from 0 to 3, selects among those of one test.
+/// The first three octets of a subnet that no other test uses: one of 8,192 in 10.128.0.0/11. The sandboxes
+/// take them in turn, and each run begins elsewhere. `n`, from 0 to 3, selects among those of one test.
 pub fn subnet(sandbox: &Sandbox, n: u32) -> String {
-    let id = sandbox
-        .id
-        .bytes()
-        .fold(7_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(u32::from(byte)));
-    let block = (id % 2048) * 4 + n;
+    static TURNS: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
+    let mut turns = TURNS.lock().expect("the turns");
+    let next = u32::try_from(turns.len()).expect("a count");
+    let turn = *turns.entry(sandbox.id.clone()).or_insert(next);
+    let block = (std::process::id() * 257 + turn) % 2048 * 4 + n;
     format!("10.{}.{}", 128 + block / 256, block % 256)
 }
 
