@@ -80,7 +80,7 @@ fn has_network(sandbox: &Sandbox, service: &str) -> bool {
     sandbox.docker(["exec", &id, "cat", "/proc/net/dev"]).contains("eth0")
 }
 
-/// The compose services that each `compose up` was given, in the order of the calls.
+/// The compose services that each creating `compose up` was given, in the order of the calls.
 fn ups(sandbox: &Sandbox) -> Vec<Vec<String>> {
     let named = |line: &str| -> Option<Vec<String>> {
         let (options, asked) = line.split_once(" up ")?;
@@ -94,7 +94,14 @@ fn ups(sandbox: &Sandbox) -> Vec<Vec<String>> {
         names.sort();
         Some(names)
     };
-    sandbox.started().iter().filter_map(|one| named(&one.line)).collect()
+    let mut calls = sandbox.started();
+    // A snapshot comes between the call that creates containers and the one that starts them.
+    calls.dedup_by(|start, create| {
+        create.line.contains(" --no-start")
+            && start.line.contains(" --no-recreate")
+            && named(&start.line) == named(&create.line)
+    });
+    calls.iter().filter_map(|one| named(&one.line)).collect()
 }
 
 /// Waits until a container has been in the same state for a while.

@@ -11,7 +11,8 @@ fn stacks_on_an_open_share_are_taken_over_built_and_started_first() {
     let sandbox = &nas.sandbox;
     let settings = "name: SANDBOX\nx-renew: { update_order: start_first, drain: 0s }\n";
     let site = |page: &str| {
-        let stack = web::stack("built", &format!("    build: .\n{settings}"));
+        let stack =
+            web::stack("built", &format!("    build: .\n    pull_policy: build\n{settings}"));
         let recipe = "FROM IMAGES/db:1\nCOPY page /page\n";
         sandbox.commit(
             &[

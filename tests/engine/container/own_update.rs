@@ -231,6 +231,8 @@ fn a_change_that_is_under_way_ends_first_and_a_stop_by_a_person_is_respected() {
 
     own.types("docker stop $NAME").expect(0);
     wait_for("the end of the helper", 600, || (!own.has_helper()).then_some(()));
+    own.renew("sync renew").expect(0);
+    own.amend(|config| config["defaults"]["heal"] = json!("all"));
     own.renew("sync renew").expect(0).shows(&["daemon is stopped"]);
     assert_eq!(own.own("{{.State.Status}} {{.Config.Labels.version}}"), "exited 2");
     let status = own.renew("status");

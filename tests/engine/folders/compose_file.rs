@@ -118,11 +118,12 @@ fn a_matched_file_is_a_stack_or_is_named() {
             ("stacks/a.yaml", "x-all: &all\n  image: IMAGES/web:1\nservices:\n  a: *all\n"),
             ("stacks/b.yaml", "services:\n  b:\n    image: >-\n      IMAGES/web:1\n"),
             ("stacks/c.yaml", "? services\n: c: {image: IMAGES/web:1}\n"),
+            ("stacks/d.yaml", "services:\n  d: {user: nobody}\n"),
             ("stacks/routes.yaml", "http:\n  services: {}\n"),
         ],
         "Stacks",
     );
-    sandbox.plan_then_sync(0).assert_actions("a start missing\n b start missing");
-    sandbox.all_warn("stacks/c.yaml is not deployed");
+    sandbox.plan_then_sync(0).assert_actions("a start missing\n b start missing\n c start missing");
+    sandbox.all_warn("stacks/d.yaml is not deployed");
     assert!(!sandbox.status_warnings().contains("routes"));
 }

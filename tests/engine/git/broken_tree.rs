@@ -5,6 +5,7 @@ use crate::support::Sandbox;
 #[test]
 fn a_container_is_healed_whatever_git_says() {
     let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.heal_all();
     sandbox.publish("web:1");
     let stack = "services: {web: {image: 'IMAGES/web:1', volumes: ['./site.conf:/site.conf:ro']}}";
     sandbox.commit(&[("compose.yaml", stack), ("site.conf", "a"), ("large.bin", "b")], "A stack");

@@ -32,6 +32,7 @@ fn data_is_handed_over_also_under_another_path() {
 #[test]
 fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = json!(false));
     sandbox.publish("db:1");
     sandbox.commit(&[("compose.yaml", &stack(&[("b", "data")]))], "Begin");
     sandbox.plan_then_sync(0);
@@ -40,7 +41,7 @@ fn a_handover_of_data_is_blocked_while_its_writer_stays() {
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data")]))], "Another name");
     let run = sandbox.plan_then_sync(2);
     run.assert_actions("a none blocked\n b none orphan");
-    run.trouble().says("not_reached", &["a waits for volume", "b"], "remove_orphans");
+    run.trouble().says("not_reached", &["a waits for volume", "b"], "rm -sf b");
     sandbox.only_changed(&before, &[]);
     // It is declared again, with other data: that is a change, which a person has to accept.
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data"), ("b", "other")]))], "Both");
@@ -103,6 +104,7 @@ fn data_is_handed_over_between_two_services() {
 #[test]
 fn a_container_that_shares_data_with_an_orphan_is_healed() {
     let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.amend_config(|config| config["defaults"]["remove_orphans"] = json!(false));
     sandbox.publish("db:1");
     sandbox.commit(&[("compose.yaml", &stack(&[("a", "data"), ("b", "data")]))], "Shared");
     sandbox.plan_then_sync(0);

@@ -31,6 +31,7 @@ fn needs_human(sandbox: &Sandbox) -> Vec<Value> {
 #[test]
 fn pull_policy_decides_when_images_are_pulled() {
     let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.amend_config(|config| config["defaults"]["build"] = json!(false));
     let mut stack = "services:\n".to_owned();
     for (name, policy) in [
         ("always", "pull_policy: always"),

@@ -61,6 +61,8 @@ fn works_on(engine: &str, warning: &str) {
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
+    // Without the setting, a kill that podman 4 does not tell from a stop would be respected.
+    sandbox.amend_config(|config| config["defaults"]["heal"] = json!("crashed"));
     sandbox.compose(["kill"]);
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
     sandbox.plan_then_sync(0).assert_actions("web start stopped");

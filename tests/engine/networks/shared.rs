@@ -9,6 +9,7 @@ use crate::support::{label, wait_for};
 #[test]
 fn a_command_for_the_parent_alone_repairs_its_clients() {
     let Some(sandbox) = running(&json!({})) else { return };
+    sandbox.heal_all();
     push(&sandbox, "labels: {a: b}");
     sandbox.renew(["sync", "gluetun"]).expect(0);
     assert_shared(&sandbox);

@@ -126,6 +126,7 @@ fn reading_back_creates_no_folder_in_place_of_a_mounted_file() {
 #[test]
 fn a_blank_config_is_found_in_a_container_that_has_not_started() {
     let Some(sandbox) = open("") else { return };
+    sandbox.heal_all();
     sandbox.renew(["sync"]).expect(0);
     sandbox.compose(["create", "--force-recreate"]);
     sandbox.plan_then_sync(0);

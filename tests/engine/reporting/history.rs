@@ -120,6 +120,7 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     let verify = json!({ "timeout": "20s", "probation": "0s" });
     let app = json!({ "name": "app", "compose_files": ["compose.yaml"], "verify": verify });
     sandbox.config(json!([app]));
+    sandbox.heal_all();
     let stack = THREE.replace("web:1", "web:1\n    environment: {LEVEL: debug}");
     let commit = sandbox.commit(&[("compose.yaml", &stack)], "Louder");
     sandbox.plan_then_sync(0);
@@ -133,7 +134,6 @@ fn why_and_status_tell_outside_causes_from_changes_by_renew() {
     assert!(why.stdout.lines().all(|line| line.chars().count() <= 80), "{why}");
 
     let ids = sandbox.ids();
-    sandbox.heal_all();
     sandbox.docker(["kill", &ids["web"][0]]);
     sandbox.docker(["stop", "-t", "1", &ids["cache"][0]]);
     sandbox.docker(["rm", "-f", &ids["db"][0]]);

@@ -51,7 +51,12 @@ fn a_title_says_what_happened_and_the_error_comes_before_one_next_step() {
     deploy(&sandbox, &app("1.1", ""), 0, &["app updated to 1.1"]);
     deploy(&sandbox, &app("1.1", "    environment: {A: b}\n"), 0, &["app reconfigured"]);
 
-    let failed = deploy(&sandbox, &app("3", ""), 2, &["app rolled back, the old version serves"]);
+    let failed = deploy(
+        &sandbox,
+        &app("3", ""),
+        2,
+        &["app rolled back with its data, the old version serves"],
+    );
     let (error, advice) = failed.split_once("What to do:").expect("advice");
     assert!(error.contains("KeyError: price") && !error.contains("`renew "), "{failed}");
     assert!(advice.lines().next().is_some_and(|it| it.matches("`renew ").count() <= 1), "{failed}");
@@ -105,7 +110,7 @@ fn a_rollback_with_data_names_one_copy_and_the_way_on() {
 fn only_what_works_again_has_recovered() {
     let Some(sandbox) = running(json!({}), &app("1", "")) else { return };
     listen(&sandbox);
-    deploy(&sandbox, &app("3", ""), 2, &["app rolled back, the old version serves"]);
+    deploy(&sandbox, &app("3", ""), 2, &["app rolled back with its data, the old version serves"]);
     configure(&sandbox, json!({ "approval": "major" }));
     listen(&sandbox);
     push(&sandbox, &app("2", ""));
