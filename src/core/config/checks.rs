@@ -2,6 +2,7 @@
 
 pub(super) mod cross_checks;
 pub mod disk;
+pub mod outline;
 pub(super) mod peers;
 pub mod risks;
 pub(super) mod windows;

@@ -171,7 +171,8 @@ fn as_json(node: &Node) -> Json {
 /// One text, read as each kind of value that a configuration has.
 fn setting(input: &[u8]) -> Option<u64> {
     assert!(
-        renew_core::config::checks::risks::mounts_in(&text(input))
+        renew_core::config::checks::outline::Outline::of(&text(input))
+            .mounts
             .iter()
             .all(|path| path.starts_with(['.', '/']))
     );

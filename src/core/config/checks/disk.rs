@@ -1,9 +1,10 @@
 //! Validation of the files that a configuration names. It only reads, and runs neither git nor
 //! docker.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use crate::config::checks::outline::Outline;
 use crate::config::checks::risks;
 use crate::config::checks::risks::{MOUNT_LESS, Sensitive};
 use crate::config::lookup::tree_top;
@@ -15,7 +16,6 @@ use renew_base::sys::disk::fs;
 use renew_base::sys::disk::path::normal;
 use renew_base::text::decode::yaml_text;
 use renew_base::text::dotenv;
-use renew_base::text::yaml::{Incomplete, Yaml};
 
 /// Files that compose merges by itself, but only when it is given no `-f`.
 pub const OVERRIDES: &[&str] = &default_files::OVERRIDE;
@@ -74,14 +74,6 @@ fn projects_in(config: &Config, outlines: &Outlines) -> Vec<Vec<String>> {
     projects
 }
 
-/// The parts of a compose file that can be told without compose.
-struct Outline {
-    /// Its `name:`, not interpolated.
-    name: Option<String>,
-    /// The sources of its mounts.
-    mounts: BTreeSet<String>,
-}
-
 /// The outline of each readable compose file, by its path in the configuration.
 type Outlines<'c> = HashMap<&'c PathBuf, Outline>;
 
@@ -91,10 +83,7 @@ fn read_outlines(config: &Config) -> Outlines<'_> {
         let Ok(content) = fs::read_bounded(&config.repo.dir.join(file), COMPOSE_BYTES_MAX) else {
             continue;
         };
-        let text = yaml_text(&content);
-        let yaml = Yaml::read(&text).unwrap_or_else(Incomplete::known_part);
-        let name = yaml.value(&["name"]).map(str::to_owned);
-        outlines.insert(file, Outline { name, mounts: risks::mounts_in(&text) });
+        outlines.insert(file, Outline::of(&yaml_text(&content)));
     }
     outlines
 }

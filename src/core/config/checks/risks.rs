@@ -12,7 +12,6 @@ use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::path::normal;
 use renew_base::sys::disk::trust;
 use renew_base::sys::disk::trust::Owners;
-use renew_base::text::yaml::{Word, Yaml, words};
 
 /// The resolution for a mount that reaches a [`Sensitive`] directory.
 pub const MOUNT_LESS: &str = "mount only the folders that the container needs";
@@ -112,55 +111,9 @@ impl Sensitive {
     }
 }
 
-/// Finds mounted paths in the text of a compose file, without compose: `./a:/b`, `source: ./a` and
-/// `device: /a`. Relative paths are relative to the project.
-pub fn mounts_in(text: &str) -> BTreeSet<String> {
-    let mut sources = BTreeSet::new();
-    let yaml = Yaml::read(text).unwrap_or_else(|incomplete| {
-        // In an unknown part, any word without a key may be an item of `volumes`.
-        for Word { key, text } in words(text) {
-            sources.extend(mounted_path(key.unwrap_or("volumes"), text));
-        }
-        incomplete.known_part()
-    });
-    for scalar in yaml.scalars() {
-        sources.extend(scalar.keys.last().and_then(|key| mounted_path(key, &scalar.value)));
-    }
-    sources
-}
-
-/// The path of the host that a `value` below a `key` mounts.
-fn mounted_path(key: &str, value: &str) -> Option<String> {
-    let source = match key {
-        "source" | "device" => value,
-        "volumes" => value.split_once(":/")?.0,
-        _ => return None,
-    };
-    Some(source.replace("${PWD}", ".").replace("$PWD", ".")).filter(|it| it.starts_with(['.', '/']))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{is_unprotected, mounts_in};
-
-    #[test]
-    fn mounts_are_found_in_the_text() {
-        for (text, expected) in [
-            ("volumes:\n  - .:/app", "."),
-            ("volumes: ['../:/a:ro', data:/b, \"/:/host\"]", "../ /"),
-            ("volumes:\n  - ${PWD}/.git:/git", "./.git"),
-            ("- {type: bind, source: ., target: /a}", "."),
-            ("device: \"/srv\"", "/srv"),
-            ("volumes:\n  - ${DATA}/:/data", ""),
-            ("volumes:\n  # - .:/app", ""),
-            ("PYTHONPATH: .:/lib", ""),
-            ("url: http://host/", ""),
-            ("x: &a ./my files:/a\nvolumes: [*a]", "./my files"),
-            ("web: {user: @, volumes: [data:/a, .:/b]}", "."),
-        ] {
-            assert_eq!(Vec::from_iter(mounts_in(text)).join(" "), expected, "{text}");
-        }
-    }
+    use super::is_unprotected;
 
     #[test]
     fn a_remote_is_protected_by_encryption_or_by_being_here() {
