@@ -195,9 +195,10 @@ fn is_removed_and_purged(machine: &Machine) {
     assert_eq!(machine.script("systemctl list-units --quiet --state=active 'renew*'"), "");
     machine.script("ls /etc/renew/renew.json /var/lib/renew/services/* /var/lib/renew-other");
     machine.script("apt-get -y purge renew; ls /srv/tree/compose.yaml");
+    // The states with a hash in their names are those of other tests, seen through the overlay.
     let left = machine.script(
         "find /etc/systemd /lib/systemd /var/lib/systemd -name 'renew*'
-         find /etc /var/lib /usr/bin /usr/share/doc -maxdepth 1 -name 'renew*'",
+         find /etc /var/lib /usr/bin /usr/share/doc -maxdepth 1 -name 'renew*' ! -name 'renew-????????'",
     );
     assert_eq!(left, "");
 }

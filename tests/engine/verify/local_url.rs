@@ -23,6 +23,7 @@ fn guarded(more: &Value) -> Option<(Sandbox, String)> {
 #[test]
 fn the_url_verifies_the_first_change_after_a_takeover() {
     let Some((sandbox, ports)) = guarded(&json!({})) else { return };
+    sandbox.amend_config(|config| config["services"][0]["verify"]["ports"] = json!(false));
     let serving = format!("{SERVE}; {IDLE}");
     push(&sandbox, &[&service("web", &serving, &[&ports])]);
     sandbox.host_pull();
