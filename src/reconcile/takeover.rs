@@ -40,7 +40,7 @@ use crate::record::declared_record;
 use dropped::Dropped;
 use last_record::last_record;
 use likeness::{as_decrypted, describe_origin, resembles, shown_difference};
-use origin::{Origin, Unrecorded, definition_from_labels};
+use origin::{COMMITS_MAX, Origin, Unrecorded, defining_files, definition_from_labels};
 use renew_base::problem::{Problem, Trouble};
 use renew_base::sys::sha256::sha256;
 use renew_clients::docker::engine::{Container, Shown, State};
@@ -57,9 +57,6 @@ use renew_stacks::model::storage::decrypted;
 use renew_stacks::source::target::may_deploy;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::stack::{Stack, Stacks};
-
-/// The number of commits to a stack that are searched for the definition of its containers.
-const COMMITS_MAX: usize = 6;
 
 /// Adds unrecorded compose services that have containers to the record. Makes no request if all
 /// are recorded.
@@ -172,12 +169,6 @@ fn adopt_dropped(
     record.commit = origin.commit;
     (record.release, record.newest_release) = (1, 1);
     Ok(())
-}
-
-/// The compose files of a stack, and the other files in git that compose reads for it.
-fn defining_files(stack: &Stack) -> BTreeSet<String> {
-    let listed = stack.spec.files.iter().map(|file| file.to_string_lossy().into_owned());
-    listed.chain(stack.resolved.tracked.keys().cloned()).collect()
 }
 
 /// The compose services of a stack that have containers but no record, attempt or quarantine.

@@ -12,8 +12,7 @@
 use std::collections::BTreeSet;
 
 use super::old_folder::StartedFrom;
-use super::origin::Origin;
-use super::{COMMITS_MAX, defining_files};
+use super::origin::{COMMITS_MAX, Origin, defining_files};
 use crate::context::Context;
 use renew_base::problem::{Problem, Trouble};
 use renew_clients::docker::engine::Container;

@@ -29,6 +29,9 @@ use renew_stacks::resolve::spec::DEADLINE;
 use renew_stacks::stack::desired::read_desired;
 use renew_stacks::stack::{Stack, Stacks, bare_version};
 
+/// The number of commits to a stack that are searched for the definition of its containers.
+pub(super) const COMMITS_MAX: usize = 6;
+
 /// A compose service that has containers and no record.
 pub struct Unrecorded {
     /// Its name.
@@ -82,6 +85,12 @@ impl Unrecorded {
         }
         from.filter(|from| **from != folder).map(|from| format!("it was made in {from}"))
     }
+}
+
+/// The compose files of a stack, and the other files in git that compose reads for it.
+pub(super) fn defining_files(stack: &Stack) -> BTreeSet<String> {
+    let listed = stack.spec.files.iter().map(|file| file.to_string_lossy().into_owned());
+    listed.chain(stack.resolved.tracked.keys().cloned()).collect()
 }
 
 /// Resolves a stack as another commit declares it.
