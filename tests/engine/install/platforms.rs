@@ -53,6 +53,7 @@ wait
 /// Checks the warning of doctor, then deploys, follows a tag, heals and rolls back.
 fn works_on(engine: &str, warning: &str) {
     let Some(mut sandbox) = one_pulled() else { return };
+    let is_podman = engine.ends_with(PODMAN);
     let engine = engine.replace("ADDRESS", &sandbox.registry_address());
     sandbox.on_an_engine_from(&engine, 2048, &json!({}));
     finds(&sandbox.renew(["doctor", "--json"]), warning);
@@ -61,8 +62,10 @@ fn works_on(engine: &str, warning: &str) {
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
-    // Without the setting, a kill that podman 4 does not tell from a stop would be respected.
-    sandbox.amend_config(|config| config["defaults"]["heal"] = json!("crashed"));
+    // On podman, renew may take this kill for a stop on purpose while `heal` is unwritten.
+    if is_podman {
+        sandbox.amend_config(|config| config["defaults"]["heal"] = json!("crashed"));
+    }
     sandbox.compose(["kill"]);
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
     sandbox.plan_then_sync(0).assert_actions("web start stopped");
