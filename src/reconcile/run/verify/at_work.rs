@@ -33,6 +33,7 @@ use renew_clients::wait::{PAUSE_MAX, Resumable};
 use renew_core::decide::answers::Phase;
 use renew_core::decide::needs::DECLARED;
 use renew_core::decide::plan::ServiceKey;
+use renew_core::decide::snapshots::Method;
 use renew_core::decide::verdict::activity::Work;
 use renew_core::decide::verdict::symptom::Symptom;
 use renew_core::state::Record;
@@ -91,9 +92,11 @@ impl WorkCheck {
             let goes_along = failure.is_some_and(|failure| failure.companions.contains(key))
                 && applied.verified.contains(key)
                 && !demands_rollback(scope, key);
-            // A migration may be cut off if its data is restored from a snapshot anyway.
-            let is_at_risk = (is_late || goes_along)
-                && !failure.is_some_and(|it| it.back_with_data.contains(key));
+            // A migration may be cut off if its data is restored from a snapshot anyway. But a late
+            // one may be good, so that takes a written `snapshot`.
+            let may_be_cut_off = failure.is_some_and(|it| it.back_with_data.contains(key))
+                && (!is_late || scope.service.takes_snapshots(Method::Stopped));
+            let is_at_risk = (is_late || goes_along) && !may_be_cut_off;
             // Only a change that is under way is measured: the record has an attempt for it, which
             // has not `ended` in an earlier failure.
             let Some(attempt) = record.attempt(key).filter(|_| is_at_risk) else { continue };
