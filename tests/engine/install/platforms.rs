@@ -50,10 +50,10 @@ unshare --net sh -c 'ip link set lo up; exec "$@"' engine dockerd --config-file 
 wait
 "#;
 
-/// Checks the warning of doctor, then deploys, follows a tag, heals and rolls back.
+/// Checks the warning of doctor, then deploys, follows a tag, heals a kill, respects a stop
+/// and rolls back.
 fn works_on(engine: &str, warning: &str) {
     let Some(mut sandbox) = one_pulled() else { return };
-    let is_podman = engine.ends_with(PODMAN);
     let engine = engine.replace("ADDRESS", &sandbox.registry_address());
     sandbox.on_an_engine_from(&engine, 2048, &json!({}));
     finds(&sandbox.renew(["doctor", "--json"]), warning);
@@ -62,13 +62,13 @@ fn works_on(engine: &str, warning: &str) {
     sandbox.publish("web:1");
     sandbox.plan_then_sync(0).assert_actions("web recreate image");
     sandbox.settled();
-    // On podman, renew may take this kill for a stop on purpose while `heal` is unwritten.
-    if is_podman {
-        sandbox.amend_config(|config| config["defaults"]["heal"] = json!("crashed"));
-    }
     sandbox.compose(["kill"]);
     sandbox.docker(["wait", &sandbox.fill("SANDBOX-web-1")]);
     sandbox.plan_then_sync(0).assert_actions("web start stopped");
+    sandbox.compose(["stop", "--timeout=0"]);
+    sandbox.renew(["sync"]).expect(0);
+    sandbox.runs(&[]);
+    sandbox.compose(["start"]);
     let image = sandbox.container("web")["Image"].clone();
     assert_rolls_back(&sandbox);
     assert_eq!(sandbox.container("web")["Image"], image);

@@ -40,6 +40,13 @@ impl Default for EngineTimeouts {
     }
 }
 
+/// The program that serves docker's API.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Product {
+    Docker,
+    Podman,
+}
+
 /// A running engine. Cheap to clone; clones share connections.
 #[derive(Debug, Clone)]
 pub struct Engine {
@@ -48,6 +55,7 @@ pub struct Engine {
     pub(super) limits: EngineTimeouts,
     /// The negotiated API version, such as `1.41`.
     pub(super) version: String,
+    pub(super) product: Product,
 }
 
 impl Engine {
@@ -81,7 +89,9 @@ impl Engine {
             return Err(EngineError::TooOld { offered: offered.to_owned() });
         }
         let (major, minor) = version.min(API_NEWEST);
-        Ok(Engine { http, socket, limits, version: format!("{major}.{minor}") })
+        let of_podman = answer.head.header("Libpod-Api-Version");
+        let product = of_podman.map_or(Product::Docker, |_| Product::Podman);
+        Ok(Engine { http, socket, limits, version: format!("{major}.{minor}"), product })
     }
 
     /// The API version in use, such as `1.41`.

@@ -3,17 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use chrono::{DateTime, Utc};
 
-use super::client::{Engine, refusal};
+use super::client::{Engine, Product, refusal};
 use super::error::EngineError;
 use super::types::ContainerId;
 use super::wire;
 use renew_base::maps::IntoMap;
 use renew_base::sys::net::http::escape;
+use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// The label with the name of a compose service.
 pub(super) const SERVICE: &str = "com.docker.compose.service";
+
+/// A time before all events. The engine would take 0 for no time.
+pub(super) const EVER: DateTime<Utc> = DateTime::from_timestamp_nanos(1_000_000_000);
 
 /// Returns the time of the oldest event that the engine remembers. `now` must not be in the future,
 /// or the engine waits until then.
@@ -24,8 +28,8 @@ pub fn first_event_time(
     engine: &Engine,
     now: DateTime<Utc>,
 ) -> Result<Option<DateTime<Utc>>, EngineError> {
-    let body = fetch(engine, &format!("/events?since=1&until={}", instant(now)))?;
-    Ok(parse_events(&body).map(|event| DateTime::from_timestamp_nanos(event.time_nano)).min())
+    let events = between(engine, &serde_json::json!({}), EVER, now)?;
+    Ok(events.iter().map(|event| DateTime::from_timestamp_nanos(event.time_nano)).min())
 }
 
 /// Returns true if the engine remembers that the kernel has killed a process of the container for
@@ -37,7 +41,7 @@ pub fn has_oom_event(
     until: DateTime<Utc>,
 ) -> Result<bool, EngineError> {
     let filters = serde_json::json!({"container": [id.as_str()], "event": ["oom"]});
-    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
+    Ok(!between(engine, &filters, since, until)?.is_empty())
 }
 
 /// Returns true if the engine remembers that it has started any container between two instants.
@@ -50,7 +54,7 @@ pub fn has_start_event(
     until: DateTime<Utc>,
 ) -> Result<bool, EngineError> {
     let filters = serde_json::json!({"type": ["container"], "event": ["start"]});
-    Ok(!fetch(engine, &filtered_path(&filters, since, until))?.trim_ascii().is_empty())
+    Ok(!between(engine, &filters, since, until)?.is_empty())
 }
 
 /// The end of a container's run, as far as the engine remembers it.
@@ -83,7 +87,7 @@ pub fn ending(
     let filters =
         serde_json::json!({"container": [id.as_str()], "event": ["stop", "kill", "die", "died"]});
     let (mut is_signalled, mut has_died) = (false, false);
-    for event in parse_events(&fetch(engine, &filtered_path(&filters, started, until))?) {
+    for event in between(engine, &filters, started, until)? {
         let signal = event.actor.attributes.get("signal").map_or("", String::as_str);
         match event.action.as_str() {
             "stop" => return Ok(Ending::Stopped),
@@ -120,9 +124,8 @@ pub fn past_runs(
 ) -> Result<Vec<PastRun>, EngineError> {
     let kinds = ["start", "stop", "kill", "die", "died"];
     let filters = serde_json::json!({"container": [id.as_str()], "event": kinds});
-    let ever = DateTime::UNIX_EPOCH + TimeDelta::seconds(1);
     let (mut runs, mut started, mut was_stopped) = (Vec::<PastRun>::new(), None, false);
-    for event in parse_events(&fetch(engine, &filtered_path(&filters, ever, until))?) {
+    for event in between(engine, &filters, EVER, until)? {
         let at = DateTime::from_timestamp_nanos(event.time_nano);
         let attribute = |name| event.actor.attributes.get(name).map_or("", String::as_str);
         match (event.action.as_str(), runs.last_mut()) {
@@ -168,9 +171,8 @@ fn last_times(
     until: DateTime<Utc>,
 ) -> Result<BTreeMap<ContainerId, DateTime<Utc>>, EngineError> {
     let filters = serde_json::json!({"type": ["container"], "event": actions});
-    let body = fetch(engine, &filtered_path(&filters, since, until))?;
-    let events = parse_events(&body);
-    Ok(events
+    Ok(between(engine, &filters, since, until)?
+        .into_iter()
         .map(|it| (ContainerId(it.actor.id), DateTime::from_timestamp_nanos(it.time_nano)))
         .into_map())
 }
@@ -193,8 +195,7 @@ pub fn trail(
     until: DateTime<Utc>,
 ) -> Result<Option<Trail>, EngineError> {
     let filters = serde_json::json!({"type": ["container", "network"]});
-    let body = fetch(engine, &filtered_path(&filters, since, until))?;
-    let events = Vec::from_iter(parse_events(&body));
+    let events = between(engine, &filters, since, until)?;
     // The event of a network names the container that joins or leaves it.
     let is_own = |it: &wire::Event| {
         it.actor.id == own.0 || it.actor.attributes.get("container") == Some(&own.0)
@@ -204,22 +205,33 @@ pub fn trail(
     Ok(events.first().map(|it| Trail { first_event_ns: it.time_nano, n_events_of_others }))
 }
 
-pub(super) fn filtered_path(
+/// Reads the events between two instants, oldest first. If `until` is in the future, that is waited for.
+///
+/// Podman stops reading its log as soon as `until` has passed, so it would lose past events at random.
+/// It is asked for all that it has instead.
+pub(super) fn between(
+    engine: &Engine,
     filters: &serde_json::Value,
     since: DateTime<Utc>,
     until: DateTime<Utc>,
-) -> String {
-    let (since, until) = (instant(since), instant(until.max(since)));
-    format!("/events?since={since}&until={until}&filters={}", escape(&filters.to_string()))
-}
-
-/// Reads the body of an events request: one JSON object for each event.
-pub(super) fn fetch(engine: &Engine, path: &str) -> Result<Vec<u8>, EngineError> {
-    let answer = engine.get(path)?;
-    match answer.head.status {
-        200 => Ok(answer.body),
-        _ => Err(refusal(path, &answer)),
+) -> Result<Vec<wire::Event>, EngineError> {
+    let until = until.max(since);
+    let end = match engine.product {
+        Product::Docker => format!("until={}", instant(until)),
+        Product::Podman => {
+            let clock = SystemClock::default();
+            clock.sleep((until - clock.now()).to_std().unwrap_or_default().min(engine.limits.read));
+            "stream=false".to_owned()
+        }
+    };
+    let filters = escape(&filters.to_string());
+    let path = format!("/events?since={}&{end}&filters={filters}", instant(since));
+    let answer = engine.get(&path)?;
+    if answer.head.status != 200 {
+        return Err(refusal(&path, &answer));
     }
+    let events = parse_events(&answer.body);
+    Ok(events.filter(|it| DateTime::from_timestamp_nanos(it.time_nano) <= until).collect())
 }
 
 /// Formats a time as the engine expects it: seconds and nanoseconds since 1970.
@@ -233,7 +245,6 @@ pub fn parse_events(body: &[u8]) -> impl Iterator<Item = wire::Event> {
 
 #[cfg(test)]
 mod tests {
-    use chrono::DateTime;
     use serde_json::json;
 
     use crate::docker::engine::tests::engine;
@@ -248,7 +259,7 @@ mod tests {
         let trail = |events: &[&str]| {
             let body = events.concat();
             let (_dir, _, engine) = engine("1.41", move |_, out| answer(out, 200, &[], &body));
-            let (own, time) = (super::ContainerId("own".to_owned()), DateTime::UNIX_EPOCH);
+            let (own, time) = (super::ContainerId("own".to_owned()), super::EVER);
             super::trail(&engine.unwrap(), &own, time, time).unwrap()
         };
         let first = event(1, "create", "own", "");

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::client::Engine;
 use super::containers::{ONE_OFF, PROJECT};
 use super::error::EngineError;
-use super::events::{ENDING_SIGNALS, Ending, SERVICE, fetch, filtered_path, parse_events};
+use super::events::{ENDING_SIGNALS, EVER, Ending, SERVICE, between};
 use super::wire;
 
 /// The longest time between the removal of a container and the event of the prune that did it.
@@ -44,8 +44,7 @@ pub fn removals(
 ) -> Result<Vec<Removal>, EngineError> {
     let labels = [format!("{PROJECT}={project}"), format!("{SERVICE}={compose_service}")];
     let filters = json!({ "type": ["container"], "label": labels });
-    let ever = DateTime::UNIX_EPOCH + TimeDelta::seconds(1);
-    Ok(read(parse_events(&fetch(engine, &filtered_path(&filters, ever, now))?)))
+    Ok(read(between(engine, &filters, EVER, now)?.into_iter()))
 }
 
 /// Returns true if a prune of containers has ended right after a `removal`.
@@ -58,8 +57,8 @@ pub fn was_pruned(
     now: DateTime<Utc>,
 ) -> Result<bool, EngineError> {
     let filters = json!({ "type": ["container"], "event": ["prune"] });
-    let path = filtered_path(&filters, removal.removed, now.min(removal.removed + PRUNE_DELAY));
-    Ok(parse_events(&fetch(engine, &path)?).next().is_some())
+    let until = now.min(removal.removed + PRUNE_DELAY);
+    Ok(!between(engine, &filters, removal.removed, until)?.is_empty())
 }
 
 fn read(events: impl Iterator<Item = wire::Event>) -> Vec<Removal> {
@@ -114,7 +113,8 @@ mod tests {
     use serde_json::json;
 
     use super::Ending::{ByItself, Signalled, Stopped};
-    use super::{ONE_OFF, parse_events, read};
+    use super::{ONE_OFF, read};
+    use crate::docker::engine::events::parse_events;
 
     #[test]
     fn the_last_run_of_a_removed_container_decides() {

@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use super::client::Engine;
 use super::containers::{PROJECT, is_one_off};
 use super::error::EngineError;
-use super::events::{SERVICE, fetch, filtered_path, parse_events};
+use super::events::{SERVICE, between};
 use super::types::ContainerId;
 use renew_core::decide::plan::ServiceKey;
 
@@ -41,9 +41,9 @@ pub fn starts(
 ) -> Result<Starts, EngineError> {
     let filters =
         serde_json::json!({"type": ["container", "network"], "event": ["start", "connect"]});
-    let body = fetch(engine, &filtered_path(&filters, since.min(until), until))?;
+    let events = between(engine, &filters, since.min(until), until)?;
     let (starts, connects): (Vec<_>, Vec<_>) =
-        parse_events(&body).partition(|event| event.action == "start");
+        events.into_iter().partition(|event| event.action == "start");
     let all = connects.iter().filter_map(|connect| {
         let id = connect.actor.attributes.get("container")?;
         let labels = &starts.iter().find(|start| start.actor.id == *id)?.actor.attributes;
