@@ -31,9 +31,9 @@ pub(super) const COMMAND: Command = Command {
 const HELP: &str = "Usage: renew [--config PATH] outdated [NAME]... [--json]
 
 Lists each compose service whose tag in git has a successor in its registry:
-the newest tag with the same first number, the newest of all, and the file to
-edit. Only tags of the same shape are compared, so 17-alpine leads to 18-alpine,
-and 1.4.2 never to 1.5.0-rc1. It deploys nothing and edits no file.
+the newest tag with the same major and variant, the newest of all, and the file
+to edit. Only tags of the same shape are compared, so 17-alpine leads to
+18-alpine, and 1.4.2 never to 1.5.0-rc1. It deploys nothing and edits no file.
 
 {options}
 
@@ -92,8 +92,9 @@ fn find(
         }
     };
     let services = load::selected(config, names);
+    let query = renew_reconcile::TagQuery { services: &services, settled: &[] };
     let (report, fetch_error) =
-        renew_reconcile::find_outdated(&clients, config, &services, &mut progress)
+        renew_reconcile::find_outdated(&clients, config, &query, &mut progress)
             .map_err(|problem| usable.errors_and(problem))?;
     Ok((report, usable.file_errors.iter().cloned().chain(fetch_error).collect()))
 }
@@ -104,8 +105,9 @@ fn text(CountedReport { report, counts }: &CountedReport) -> String {
     for entry in report.with(TagState::Outdated) {
         let tags = [&entry.tag, &entry.newest_same_major, &entry.newest];
         let [now, same_major, newest] = tags.map(|it| it.as_deref().unwrap_or("-"));
-        table.row(&[&entry.name(), now, same_major, newest, &entry.file].map(one_line));
+        table.row(&[&entry.name(), now, same_major, newest, &entry.place()].map(one_line));
         links.extend(entry.releases.iter().map(|it| format!("{}: {it}", entry.name())));
+        notes.extend(entry.failures().map(|it| format!("{}: {it}", entry.name())));
         notes.extend(
             entry.reason.iter().map(|why| format!("{} is unconfirmed: {why}", entry.name())),
         );

@@ -14,10 +14,10 @@ use renew_base::sys::threads::stoppable_wait::{StoppableWait, Woken};
 use renew_core::config::Config;
 use renew_core::decide::timing::schedule::Schedule;
 use renew_core::state::StateDir;
-use renew_core::state::outdated::LastCheck;
+use renew_core::state::outdated::{LastCheck, Occasion};
 
 /// Makes one check, and tells of its result.
-pub type CheckTags = fn(&Config, Stop) -> Result<(), Problem>;
+pub type CheckTags = fn(&Config, Stop, Occasion) -> Result<(), Problem>;
 
 const NAME: &str = "outdated";
 /// The longest sleep. A clock that was set, or a host that was suspended, is noticed after it.
@@ -43,23 +43,36 @@ pub fn follow(
 }
 
 /// Starts a check at each time of the `schedule`, until `ending`. One that was missed since the last is
-/// made up for at once.
+/// made up for at once. Between them come the retries that the last check asks for, each of them once.
 fn keep_to(schedule: &Schedule, queries: &Queries, check: CheckTags, ending: &StoppableWait) {
-    let last = LastCheck::of(&StateDir::at(&queries.shared.config().state_dir));
+    let last = || LastCheck::of(&StateDir::at(&queries.shared.config().state_dir));
     let began = queries.clock.now();
-    let mut after = last.map_or(began, |it| it.report.checked_at.min(began));
+    let mut after = last().map_or(began, |it| it.report.checked_at.min(began));
     let (anchor, stop, mut running) = (after, Stop::default(), None::<JoinHandle<()>>);
+    let mut retried = None;
     loop {
         let now = queries.clock.now();
         let next = schedule.next_after(after, &Local, anchor);
-        if next.is_some_and(|it| it <= now) {
+        let is_idle = running.as_ref().is_none_or(JoinHandle::is_finished);
+        let retry =
+            last().and_then(|it| it.retry_at()).filter(|at| is_idle && Some(*at) != retried);
+        let occasion = if next.is_some_and(|it| it <= now) {
             after = now;
-            if running.as_ref().is_none_or(JoinHandle::is_finished) {
-                running = start(queries.shared.config(), check, stop.clone());
+            Some(Occasion::Schedule)
+        } else if retry.is_some_and(|it| it <= now) {
+            retried = retry;
+            Some(Occasion::Retry)
+        } else {
+            None
+        };
+        if let Some(occasion) = occasion {
+            if is_idle {
+                running = start(queries.shared.config(), check, stop.clone(), occasion);
             }
             continue;
         }
-        let pause = next.and_then(|it| (it - now).to_std().ok()).unwrap_or(PAUSE_MAX);
+        let soonest = next.into_iter().chain(retry).min();
+        let pause = soonest.and_then(|it| (it - now).to_std().ok()).unwrap_or(PAUSE_MAX);
         if !matches!(ending.wait(None, Some(pause.min(PAUSE_MAX))), Ok(Woken::Time)) {
             stop.ask();
             return;
@@ -67,9 +80,14 @@ fn keep_to(schedule: &Schedule, queries: &Queries, check: CheckTags, ending: &St
     }
 }
 
-fn start(config: Arc<Config>, check: CheckTags, stop: Stop) -> Option<JoinHandle<()>> {
+fn start(
+    config: Arc<Config>,
+    check: CheckTags,
+    stop: Stop,
+    occasion: Occasion,
+) -> Option<JoinHandle<()>> {
     let work = move || {
-        if let Err(problem) = check(&config, stop.clone())
+        if let Err(problem) = check(&config, stop.clone(), occasion)
             && !stop.is_asked()
         {
             log::warn!("the check for newer tags has failed: {problem}");

@@ -106,10 +106,17 @@ impl HostStatus {
         })
     }
 
-    /// The last check for newer tags, as far as it is about these services.
+    /// The last check for newer tags, as far as it is about these services and still true.
     pub fn outdated(&self) -> Option<CountedReport> {
         let mut report = self.tag_report.clone().filter(|_| !self.services.is_empty())?;
-        report.images.retain(|entry| self.services.iter().any(|it| it.name == entry.service));
+        report.images.retain_mut(|entry| {
+            let Some(service) = self.services.iter().find(|it| it.name == entry.service) else {
+                return false;
+            };
+            entry.forget_deployed(&service.record);
+            entry.note_failures(&service.record);
+            true
+        });
         Some(report.counted())
     }
 

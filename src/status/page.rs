@@ -210,7 +210,8 @@ fn conditions(
 fn newer_tags(CountedReport { report, counts }: &CountedReport, now: DateTime<Utc>) -> String {
     let mut html = String::new();
     for entry in report.with(TagState::Outdated) {
-        let [name, step, file] = [&entry.name(), &entry.step(), &entry.file].map(|it| escape(it));
+        let [name, step, file] =
+            [&entry.name(), &entry.step(), &entry.place()].map(|it| escape(it));
         let releases = link(entry.releases.as_deref().filter(|it| is_releases(it)));
         html += &format!("<p><b>{name}</b> {step} <small>{file}</small>{releases}</p>");
     }

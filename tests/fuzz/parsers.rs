@@ -123,6 +123,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "reconcile/run/targets/images/untracked.rs",
             "reconcile/run/targets/files/encrypted_files.rs",
             "reconcile/takeover/later_additions.rs",
+            "reconcile/operator/outdated/places.rs",
             "base/sys/exec.rs",
             "base/sys/exec/background.rs",
             "base/sys/disk/fs.rs",

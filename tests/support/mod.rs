@@ -11,6 +11,7 @@ pub mod default_states;
 mod endpoint;
 mod engine;
 mod etcd;
+pub mod far_registry;
 mod fleet;
 mod front;
 mod git_server;

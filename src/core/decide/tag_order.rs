@@ -3,8 +3,15 @@
 //! The *shape* of a tag is its text with each run of digits as one mark, and a hash as a wildcard. Only
 //! tags of one shape are compared, number by number. So `17-alpine` leads to `18-alpine`, and `1.4.2` to
 //! neither `1.5.0-rc1` nor `nightly-2027`.
+//!
+//! A number after a word mostly names a *variant* that is published side by side with others, as in
+//! `2.18-pg16` or `6.5-php8.2`. Another variant is never the same major, and an older one is no successor.
+
+mod roles;
 
 use std::collections::BTreeSet;
+
+use roles::Role;
 
 /// The length of git's shortest abbreviation of a hash.
 const HASH_CHARS_MIN: usize = 7;
@@ -18,6 +25,23 @@ struct Number {
     digits: String,
 }
 
+impl Number {
+    /// Returns true for a date, or a year at the `place` 0, where an `own` tag has a much smaller number.
+    fn is_date_beside(&self, own: &Number, place: usize) -> bool {
+        let is_of_this_century = self.digits.starts_with("20");
+        let is_date = match self.n_digits {
+            8..=14 => is_of_this_century || place == 0,
+            6 => place == 0,
+            4 => is_of_this_century && place == 0,
+            _ => false,
+        };
+        is_date && self.n_digits > own.n_digits + 1
+    }
+}
+
+/// Orders successors: by their numbers without those of the base, then one on the same base first.
+type Rank = (Vec<Number>, bool, Vec<Number>);
+
 /// The shape of a run of letters and digits, with the separator after it.
 #[derive(Debug, PartialEq)]
 enum Word {
@@ -29,14 +53,14 @@ enum Word {
 /// The newest of some tags.
 #[derive(Debug, Default)]
 pub struct Candidates {
-    newest: BTreeSet<(Vec<Number>, String)>,
+    newest: BTreeSet<(Rank, String)>,
     /// True if there were more than it has kept.
     pub is_cut: bool,
 }
 
 impl Candidates {
-    fn add(&mut self, numbers: &[Number], tag: &str) {
-        self.newest.insert((numbers.to_vec(), tag.to_owned()));
+    fn add(&mut self, rank: Rank, tag: &str) {
+        self.newest.insert((rank, tag.to_owned()));
         if self.newest.len() > KEPT_MAX {
             self.newest.pop_first();
             self.is_cut = true;
@@ -54,11 +78,13 @@ pub struct Successors {
     tag: String,
     shape: Vec<Word>,
     numbers: Vec<Number>,
+    /// What each of the numbers counts.
+    roles: Vec<Role>,
     /// True if the list has had the tag itself.
     pub is_listed: bool,
-    /// The newer tags with the same first number.
+    /// The newer tags with the same major and the same variant.
     pub within_major: Candidates,
-    /// Those with a greater first number.
+    /// The other newer tags.
     pub beyond_major: Candidates,
 }
 
@@ -73,20 +99,57 @@ impl Successors {
             shape.push(read(word, is_all_digits || is_hash(word), &mut numbers));
         }
         let (within_major, beyond_major) = Default::default();
-        let tag = tag.to_owned();
-        Some(Successors { tag, shape, numbers, is_listed: false, within_major, beyond_major })
-            .filter(|it| !it.numbers.is_empty())
+        let marked = shape.iter().map(|word| match word {
+            Word::Hash(_) => "--",
+            Word::Marked(text) => text,
+        });
+        let n_digits = numbers.iter().map(|it| it.n_digits);
+        let (tag, roles) = (tag.to_owned(), roles::of(&String::from_iter(marked), n_digits));
+        Some(Successors {
+            tag,
+            shape,
+            numbers,
+            roles,
+            is_listed: false,
+            within_major,
+            beyond_major,
+        })
+        .filter(|it| !it.numbers.is_empty())
     }
 
     /// Keeps a `tag` of the list if it is newer.
     pub fn consider(&mut self, tag: &str) {
         self.is_listed |= tag == self.tag;
         let Some(numbers) = self.numbers_in(tag).filter(|it| *it > self.numbers) else { return };
-        if numbers.first() == self.numbers.first() {
-            self.within_major.add(&numbers, tag);
-        } else {
-            self.beyond_major.add(&numbers, tag);
+        let [variant, own_variant] =
+            [&numbers, &self.numbers].map(|it| self.of_role(it, Role::Variant));
+        let mut pairs = numbers.iter().zip(&self.numbers).enumerate();
+        if variant < own_variant || pairs.any(|(place, (new, own))| new.is_date_beside(own, place))
+        {
+            return;
         }
+        let major = self.roles.iter().position(|role| *role == Role::Version).unwrap_or(0);
+        let is_within = numbers[major] == self.numbers[major] && variant == own_variant;
+        let rank = self.rank(numbers);
+        if is_within { &mut self.within_major } else { &mut self.beyond_major }.add(rank, tag);
+    }
+
+    /// Returns true if `one` successor is newer than the `other`.
+    pub fn is_newer(&self, one: &str, other: &str) -> bool {
+        let [one, other] = [one, other].map(|tag| self.numbers_in(tag).map(|it| self.rank(it)));
+        one > other
+    }
+
+    fn rank(&self, numbers: Vec<Number>) -> Rank {
+        let has_same_base =
+            self.of_role(&numbers, Role::Base) == self.of_role(&self.numbers, Role::Base);
+        let others = numbers.iter().zip(&self.roles).filter(|(_, role)| **role != Role::Base);
+        (others.map(|(number, _)| number.clone()).collect(), has_same_base, numbers)
+    }
+
+    fn of_role<'n>(&self, numbers: &'n [Number], wanted: Role) -> Vec<&'n Number> {
+        let all = numbers.iter().zip(&self.roles);
+        all.filter_map(|(number, role)| (*role == wanted).then_some(number)).collect()
     }
 
     /// The numbers of a `tag`; `None` if it has another shape.
@@ -172,6 +235,53 @@ mod tests {
             ("bookworm-20260101", "bookworm-20260201 trixie-20260301", ["", "bookworm-20260201"]),
             ("7", "8 1e234567 sha256-0a.sig", ["", "8"]),
             ("1.9", "1.99999999999999999999999 1.010", ["1.99999999999999999999999", ""]),
+        ] {
+            assert_eq!(newest(tag, list), expected, "{tag}");
+        }
+    }
+
+    #[test]
+    fn the_same_major_keeps_the_variant() {
+        let timescale = "2.18.2-pg16 2.18.2-pg17 2.19.0-pg15 2.19.0-pg16 2.19.0-pg17";
+        for (tag, list, expected) in [
+            ("2.18.2-pg16", timescale, ["2.19.0-pg16", "2.19.0-pg17"]),
+            ("2.19.0-pg16", timescale, ["", "2.19.0-pg17"]),
+            ("2.18.2-pg16", "2.19.0-pg15", ["", ""]),
+            ("v2.1.0-cuda11", "v2.1.0-cuda12", ["", "v2.1.0-cuda12"]),
+            (
+                "6.5-php8.2-fpm",
+                "6.6-php8.2-fpm 6.7-php8.3-fpm",
+                ["6.6-php8.2-fpm", "6.7-php8.3-fpm"],
+            ),
+            ("php8.2-apache", "php8.3-apache", ["", "php8.3-apache"]),
+            (
+                "3.8-temurin-17",
+                "3.9-temurin-17 3.9-temurin-21",
+                ["3.9-temurin-17", "3.9-temurin-21"],
+            ),
+            ("pg16.4-ts2.17", "pg16.6-ts2.17 pg17.2-ts2.17", ["pg16.6-ts2.17", "pg17.2-ts2.17"]),
+            ("pg16-v1.2", "pg16-v1.3 pg16-v2.0", ["pg16-v1.3", "pg16-v2.0"]),
+            ("server-2.1", "server-2.5 server-3.0", ["server-2.5", "server-3.0"]),
+            ("4.0-ls311", "4.0-ls312 4.0-ls320", ["4.0-ls320", ""]),
+            ("17.2-debian-12-r5", "17.2-debian-12-r9", ["17.2-debian-12-r9", ""]),
+            ("17.1-ce.0", "17.1-ce.1", ["17.1-ce.1", ""]),
+            ("1.2-slim-20260101", "1.2-slim-20260202", ["1.2-slim-20260202", ""]),
+            ("1.2-alpine3.20", "1.3-alpine3.20 1.3-alpine3.21", ["1.3-alpine3.20", ""]),
+            ("1.2-alpine3.20", "1.3-alpine3.20 1.4-alpine3.21", ["1.4-alpine3.21", ""]),
+        ] {
+            assert_eq!(newest(tag, list), expected, "{tag}");
+        }
+    }
+
+    #[test]
+    fn a_date_is_no_successor_of_a_version() {
+        for (tag, list, expected) in [
+            ("3", "4 20261224 261224", ["", "4"]),
+            ("10", "2026122805 2026", ["", ""]),
+            ("0.23.0", "20260224.0.42919 2026.12.16 0.23.20261224 0.23.1", ["0.23.1", ""]),
+            ("2025.11.1", "2026.02.0 20261224.0.1", ["", "2026.02.0"]),
+            ("20260101", "20260202", ["", "20260202"]),
+            ("1999", "2026", ["", "2026"]),
         ] {
             assert_eq!(newest(tag, list), expected, "{tag}");
         }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use leap::{Leap, Update, is_same_tag};
+pub use leap::{Leap, SYSTEMS, Update, is_same_tag};
 
 const LABELS: &str = "org.opencontainers.image.";
 const CHARS_MAX: usize = 40;
@@ -32,6 +32,10 @@ const COMMON_WORDS: &[&str] =
 
 /// Words before `_VERSION` in a variable that name no program.
 const OF_ANY_BUILD: &[&str] = &["APPLICATION", "BUILD", "GIT", "PACKAGE", "RELEASE"];
+
+/// Words in a version that is not released yet.
+pub const PRE_RELEASES: &[&str] =
+    &["alpha", "beta", "canary", "dev", "nightly", "pre", "preview", "rc", "snapshot"];
 
 /// The variable with the major version of the PostgreSQL in an image.
 pub const PG_MAJOR: &str = "PG_MAJOR=";
@@ -95,6 +99,21 @@ impl Claims {
             releases: label("source").and_then(releases_of),
             postgres: variables.iter().find_map(|it| as_version(it.strip_prefix(PG_MAJOR)?)),
         }
+    }
+
+    /// Returns true if the label calls the version of a `tag` a pre-release, and the tag does not. A label
+    /// with another first number is that of a base.
+    pub fn hides_pre_release(&self, tag: &str) -> bool {
+        let is_early = |version: &str| {
+            let mut words = version.split(|it: char| !it.is_ascii_alphabetic());
+            words.any(|word| PRE_RELEASES.iter().any(|it| it.eq_ignore_ascii_case(word)))
+        };
+        let first_number = |version: &str| {
+            version.split(|it: char| !it.is_ascii_digit()).find_map(|it| it.parse::<u64>().ok())
+        };
+        self.label.as_ref().is_some_and(|Claim { version, .. }| {
+            is_early(version) && !is_early(tag) && first_number(version) == first_number(tag)
+        })
     }
 
     /// The step from an `old` image to this one.

@@ -2,11 +2,15 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Sandbox, image, needs};
+use crate::change::asking::events;
+use crate::support::far_registry::{FarRegistry, stack_of};
+use crate::support::{Sandbox, image, needs, wait_for};
 
 /// It serves until the test ends. The name of a repository says what it does.
 struct Scripted {
@@ -191,4 +195,107 @@ fn docker_hub_is_asked_for_ten_manifests_and_the_next_check_goes_on() {
         assert_eq!(said.matches("is unconfirmed").count(), n_unconfirmed, "{said}");
         assert_eq!(mirror.take_count("/manifests/"), n_manifests);
     }
+}
+
+#[test]
+fn a_registry_gets_four_requests_at_a_time_and_one_challenge_serves_all() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let registries = [(); 2].map(|()| FarRegistry::start(Duration::from_millis(300), |_| None));
+    sandbox.commit(&[("compose.yaml", &stack_of(&registries, 24))], "Many images");
+    let said = sandbox.renew(["outdated"]).expect(0).shows(&["12 current, 12 outdated"]).stdout;
+    assert!(!said.contains("unconfirmed"), "{said}");
+    let found = registries.map(|it| (it.most_open(), it.log.lines().len()));
+    assert_eq!(found, [(4, 1 + 12 * 2), (4, 1 + 12 * 5)]);
+}
+
+#[test]
+fn a_refusal_that_passes_hides_no_image() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let once = |words: &'static str, status| {
+        let has_failed = AtomicBool::new(false);
+        let is_due =
+            move |line: &str| line.contains(words) && !has_failed.swap(true, Ordering::SeqCst);
+        FarRegistry::start(Duration::ZERO, move |line| is_due(line).then_some(status))
+    };
+    let last = Mutex::new(None::<Instant>);
+    let one_a_second = FarRegistry::start(Duration::ZERO, move |line| {
+        let mut last = last.lock().expect("the time");
+        line.contains("/manifests/").then_some(())?;
+        if last.is_some_and(|it| it.elapsed() < Duration::from_secs(1)) {
+            return Some(429);
+        }
+        *last = Some(Instant::now());
+        None
+    });
+    let registries = [once("/tags/", 429), once("/manifests/", 502), one_a_second];
+    sandbox.commit(&[("compose.yaml", &stack_of(&registries, 18))], "Many images");
+    let said = sandbox.renew(["outdated"]).expect(0).shows(&["9 current, 9 outdated"]).stdout;
+    assert!(!said.contains("unconfirmed"), "{said}");
+}
+
+#[test]
+fn the_daemon_asks_again_only_for_the_images_of_a_registry_that_was_down() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    let far = [FarRegistry::start(Duration::ZERO, |_| None)];
+    for image in ["web:1", "web:2"] {
+        sandbox.publish(image);
+    }
+    let stack = stack_of(&far, 2) + "  web: {image: 'IMAGES/web:1'}\n";
+    sandbox.commit(&[("compose.yaml", &stack)], "Two registries");
+    let check_until = |schedule: &str, n_unknown: usize| {
+        sandbox.amend_config(|all| all["outdated"] = json!({ "schedule": schedule }));
+        let _daemon = sandbox.start_listening();
+        wait_for("a check", 300, || {
+            let status = sandbox.renew(["status", "--json"]).json();
+            (status["outdated"]["counts"]["unknown"] == n_unknown).then_some(())
+        });
+    };
+    sandbox.registry_down();
+    check_until("@every 2s", 1);
+    sandbox.registry_up();
+    let text = std::fs::read(sandbox.state().join("outdated.json")).expect("the last check");
+    let mut last: Value = serde_json::from_slice(&text).expect("JSON");
+    last["report"]["checked_at"] = json!(chrono::Utc::now() - chrono::TimeDelta::minutes(61));
+    sandbox.write("state/outdated.json", &last.to_string());
+    let n_requests = far[0].log.lines().len();
+    check_until("@every 7d", 0);
+    assert_eq!(far[0].log.lines().len(), n_requests);
+    let notices = events(&sandbox, "changed").into_iter().filter(|it| it["reason"] == "newer_tags");
+    let expected = [
+        "app/s1 1.0.0 -> 1.1.0. 1 image is unknown. `renew outdated` lists all",
+        "app/web 1 -> 2. `renew outdated` lists all",
+    ];
+    assert_eq!(Value::from_iter(notices.map(|mut it| it["msg"].take())), json!(expected));
+}
+
+#[test]
+fn an_offer_names_its_place_and_its_failure_skips_a_beta_and_ends_with_its_deployment() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    for (tag, label) in [("2.9", "2.9.0"), ("2.10", "2.10.0"), ("2.11", "v2.11.0-beta.1")] {
+        sandbox.publish_version(&format!("web:{tag}"), label);
+    }
+    let stack = "services:\n  web: {image: 'IMAGES/web:${TAG:-2.1}', network_mode: none, \
+                 command: [sh, -c, 'trap exit TERM; sleep ${FOR} & wait $$!']}\n";
+    sandbox.commit(&[("compose.yaml", stack)], "A tag from the host");
+    let deploy = |tag: &str, seconds: &str, code| {
+        sandbox.write(&sandbox.fill("SANDBOX/.env"), &format!("TAG={tag}\nFOR={seconds}\n"));
+        sandbox.renew(["sync"]).expect(code);
+    };
+    sandbox.amend_config(|all| all["defaults"]["verify"]["soak"] = json!("2s"));
+    deploy("2.9", "9999", 0);
+    deploy("2.10", "never", 2);
+    deploy("2.9", "9999", 0);
+    let said =
+        sandbox.renew(["outdated"]).expect(0).shows(&["app/web: 2.10 failed here on 20"]).stdout;
+    let row = Vec::from_iter(said.lines().nth(1).expect("a row").split_whitespace());
+    assert_eq!(row, ["app/web", "2.9", "2.10", "2.10", ".env", "(TAG)"], "{said}");
+
+    sandbox.amend_config(|all| all["outdated"] = json!({ "schedule": "@every 2s" }));
+    let state =
+        || sandbox.renew(["status", "--json"]).json()["outdated"]["images"][0]["state"].clone();
+    let daemon = sandbox.start_listening();
+    wait_for("a check", 300, || (state() == "outdated").then_some(()));
+    drop(daemon);
+    deploy("2.10", "9999", 0);
+    assert_eq!(state(), "current");
 }

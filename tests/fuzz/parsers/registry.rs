@@ -95,6 +95,7 @@ fn manifest(input: &[u8]) -> Option<u64> {
             });
             seen(&chosen)
         }
+        Manifest::Obsolete => None,
     }
 }
 
@@ -102,7 +103,7 @@ fn manifest(input: &[u8]) -> Option<u64> {
 const OWN: [&str; 3] = ["registry.git.example.com", "git.example.com", "example.com"];
 
 /// A status, and a header on each line: whatever they say, credentials go to the registry's own
-/// alone, and another place is asked by https.
+/// alone, and a redirect leads to the host that renew takes it for.
 fn registry_head(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let (status, lines) = text.split_once('\n')?;
@@ -110,13 +111,12 @@ fn registry_head(input: &[u8]) -> Option<u64> {
     let headers = headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
     let head = Head { status: status.trim().parse().ok()?, headers };
     let name = Reference::parse("registry.git.example.com/a:t").unwrap().named().unwrap().clone();
-    let target = redirect_target(&head);
-    if let Some(target) = &target {
-        let (site, _) = split_url(target).expect("a URL is sent on to");
-        let uri: Option<Uri> = target.parse().ok();
+    let (own, path) = split_url("https://registry.git.example.com/v2/a/manifests/t").unwrap();
+    let target = redirect_target(&head, &own, &path);
+    if let Some((site, path)) = &target {
+        let uri: Option<Uri> = format!("https://{}{path}", site.authority).parse().ok();
         let host = uri.as_ref().and_then(Uri::host).map(str::to_ascii_lowercase);
-        assert!(host.is_none_or(|host| host == site.host()), "{target} is read in two ways");
-        assert!(target.starts_with("https://"), "{target} is not encrypted");
+        assert!(host.is_none_or(|host| host == site.host()), "{target:?} is read in two ways");
     }
     let challenge = Challenge::in_head(&head);
     if let Some(Challenge::Bearer { realm, service, .. }) = &challenge {

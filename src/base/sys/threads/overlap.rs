@@ -1,6 +1,9 @@
-//! Runs two independent pieces of work at the same time.
+//! Runs independent pieces of work at the same time.
 
+use std::sync::Mutex;
 use std::thread;
+
+use super::mutex::locked;
 
 /// Returns the results of both. `on_other_thread` must only read: it runs afterwards if there is no
 /// thread for it, or if that thread panics.
@@ -28,4 +31,19 @@ pub fn side_by_side<I: Sync, T: Send>(items: &[I], work: impl Fn(&I) -> T + Sync
         });
     }
     done
+}
+
+/// Does the same `work` on all `items` with at most `n_threads`, this one included. Each takes the next
+/// item as soon as it is free.
+pub fn in_pool<I: Send>(items: &mut [I], n_threads: usize, work: impl Fn(&mut I) + Sync) {
+    let n_others = n_threads.min(items.len()).saturating_sub(1);
+    let left = Mutex::new(items.iter_mut());
+    let serve = || std::iter::from_fn(|| locked(&left).next()).for_each(&work);
+    thread::scope(|scope| {
+        for _ in 0..n_others {
+            // Without this thread the others do its share.
+            let _ = thread::Builder::new().spawn_scoped(scope, serve);
+        }
+        serve();
+    });
 }

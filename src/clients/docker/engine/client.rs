@@ -111,6 +111,14 @@ impl Engine {
         Ok(info.into())
     }
 
+    /// The processor for which the engine was built, as in `arm`. Its description has the kernel's.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn architecture(&self) -> Result<String, EngineError> {
+        Ok(self.read::<Value>("/version")?["Arch"].as_str().unwrap_or_default().to_owned())
+    }
+
     /// Opens a connection that breaks exactly when the engine exits. It subscribes to daemon
     /// events, which are rare.
     ///

@@ -8,13 +8,13 @@ use serde::Deserialize;
 
 use super::challenge::Challenge;
 use super::endpoint::{Endpoint, HUB_HOST};
-use super::error::{RegistryError, check};
+use super::error::{Outage, RegistryError, check};
 use super::route::{Routes, Scheme, Site, split_url};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::login::login_for;
 use crate::docker::reference::Named;
 use renew_base::sys::exec::ExecError;
-use renew_base::sys::net::http::{Head, Method, Request, escape};
+use renew_base::sys::net::http::{Method, Request, escape};
 
 /// Registries whose token server has another name, well known and https.
 const TOKEN_SERVERS: &[(&str, &str)] =
@@ -34,24 +34,38 @@ impl fmt::Debug for Authorization {
     }
 }
 
-/// Obtains the authorization that an endpoint demands in the `head` of its 401.
+/// The keychain for a server that must get no credentials.
+pub(super) struct Anonymous;
+
+impl Credentials for Anonymous {
+    fn find(&self, _: &str) -> Result<Option<RegistryAuth>, CredentialsError> {
+        Ok(None)
+    }
+}
+
+/// The scope of a token for reading the repository of a `name`.
+pub(super) fn pull_scope(name: &Named) -> String {
+    format!("repository:{}:pull", name.repository())
+}
+
+/// Obtains the authorization that an endpoint demands with the `challenge` of its 401.
 pub(super) fn authorize(
     routes: &Routes,
     keychain: &dyn Credentials,
     name: &Named,
     endpoint: &Endpoint,
-    head: &Head,
+    challenge: Option<Challenge>,
 ) -> Result<Authorization, RegistryError> {
     let (registry, site) = (&endpoint.name, &endpoint.site);
     let credentials = keychain.find(registry).map_err(|cause| match cause {
         // A hanging helper costs as much time as a silent registry, so it gets the same back-off.
         CredentialsError::Helper(_, ExecError::Deadline(..)) => {
             let (registry, why) = (registry.clone(), cause.to_string());
-            RegistryError::Unreachable { registry, why, silent: true }
+            RegistryError::Unreachable { registry, why, outage: Outage::Silent }
         }
         cause => RegistryError::Credentials(cause),
     })?;
-    match Challenge::in_head(head) {
+    match challenge {
         None => Err(RegistryError::denied(name, "the registry names no supported way to log in")),
         Some(Challenge::Basic)
             if site.scheme == Some(Scheme::Http) && !routes.is_insecure(site) =>
@@ -70,7 +84,7 @@ pub(super) fn authorize(
             let mut server = TokenServer::from_realm(routes, name, endpoint, &realm)?;
             server.belongs_to_registry = server.belongs_to_registry
                 || server.has_same_credentials(keychain, credentials.as_ref());
-            let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", name.repository()));
+            let scope = scope.unwrap_or_else(|| pull_scope(name));
             let request = server.request(routes, credentials.as_ref(), service.as_deref(), &scope);
             server.token(routes, name, &request, credentials.is_some())
         }

@@ -1,6 +1,7 @@
 //! Errors of requests to registries, with their messages and resolutions.
 
 use std::fmt;
+use std::io::ErrorKind::{self, BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
 use std::time::Duration;
 
 use chrono::{DateTime, FixedOffset};
@@ -10,6 +11,9 @@ use crate::docker::login::login_for;
 use crate::docker::reference::Named;
 use renew_base::sys::container;
 use renew_base::sys::net::http::{Head, HttpError};
+
+/// The ways in which a connection breaks that was made.
+const BREAKS: [ErrorKind; 4] = [BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof];
 
 /// The reason why a request to a registry failed.
 #[derive(Debug)]
@@ -46,8 +50,7 @@ pub enum RegistryError {
         registry: String,
         /// The underlying error.
         why: String,
-        /// True if the request timed out.
-        silent: bool,
+        outage: Outage,
     },
     /// The answer is not what the distribution specification says.
     Unexpected {
@@ -60,7 +63,23 @@ pub enum RegistryError {
     Credentials(CredentialsError),
 }
 
+/// The way in which a registry is unreachable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    /// The request timed out.
+    Silent,
+    /// It answered with a status of 500 or more, or broke the connection. The next request may pass.
+    Faltering,
+    /// There is no connection to it.
+    Down,
+}
+
 impl RegistryError {
+    /// Returns true if the same request may succeed later, without anybody's doing.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, RegistryError::RateLimited { .. } | RegistryError::Unreachable { .. })
+    }
+
     pub(super) fn unexpected(name: &Named, why: &str) -> RegistryError {
         RegistryError::Unexpected { image: name.to_string(), why: why.to_owned() }
     }
@@ -85,8 +104,12 @@ impl RegistryError {
             ),
             other => other.to_string(),
         };
-        let silent = matches!(cause, HttpError::Timeout(_));
-        RegistryError::Unreachable { registry: registry.to_owned(), why, silent }
+        let outage = match cause {
+            HttpError::Timeout(_) => Outage::Silent,
+            HttpError::Io(cause) if BREAKS.contains(&cause.kind()) => Outage::Faltering,
+            _ => Outage::Down,
+        };
+        RegistryError::Unreachable { registry: registry.to_owned(), why, outage }
     }
 
     /// Combines the errors of all endpoints. Like the engine, it reports the last one. If that
@@ -103,9 +126,9 @@ impl RegistryError {
         });
         let mirrors: Vec<String> = mirrors.collect();
         match last {
-            RegistryError::Unreachable { registry, why, silent } if !mirrors.is_empty() => {
+            RegistryError::Unreachable { registry, why, outage } if !mirrors.is_empty() => {
                 let why = format!("{why}; nor can its mirrors ({})", mirrors.join("; "));
-                RegistryError::Unreachable { registry, why, silent }
+                RegistryError::Unreachable { registry, why, outage }
             }
             RegistryError::NotFound(_) => failed.pop().unwrap_or(last),
             last if !mirrors.is_empty() => last.uncertain(),
@@ -156,7 +179,7 @@ pub fn check(name: &Named, registry: &str, head: &Head) -> Result<(), RegistryEr
         status @ 500..=599 => Err(RegistryError::Unreachable {
             registry,
             why: format!("it answers with status {status}"),
-            silent: false,
+            outage: Outage::Faltering,
         }),
         status => Err(RegistryError::unexpected(name, &format!("status {status}"))),
     }

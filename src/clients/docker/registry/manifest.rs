@@ -15,11 +15,21 @@ pub(super) const ACCEPTED: [&str; 4] = [
     "application/vnd.docker.distribution.manifest.v2+json",
 ];
 
+/// The media types of the configuration of an image. Early tools wrote the last two.
+const IMAGE_CONFIGS: [&str; 4] = [
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+    "application/octet-stream",
+    "",
+];
+
 /// One image, or a choice of images by platform.
 #[derive(Debug)]
 pub enum Manifest {
     Image(ImageManifest),
     Index(ImageIndex),
+    /// It has schema 1, which engines no longer pull.
+    Obsolete,
 }
 
 /// The parts of one image.
@@ -39,6 +49,8 @@ pub struct ImageIndex {
 struct Blob {
     digest: String,
     size: u64,
+    #[serde(default, rename = "mediaType", skip_serializing)]
+    media_type: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -57,6 +69,8 @@ struct ChoicePlatform {
 
 #[derive(Deserialize)]
 struct Raw {
+    #[serde(rename = "schemaVersion")]
+    schema_version: Option<u64>,
     config: Option<Blob>,
     layers: Option<Vec<Blob>>,
     manifests: Option<Vec<Choice>>,
@@ -71,6 +85,7 @@ impl Manifest {
             Raw { config: Some(config), layers: Some(layers), .. } => {
                 Ok(Manifest::Image(ImageManifest { config, layers }))
             }
+            Raw { schema_version: Some(1), .. } => Ok(Manifest::Obsolete),
             _ => Err("neither a manifest nor an index".to_owned()),
         }
     }
@@ -90,6 +105,11 @@ impl ImageManifest {
         sum
     }
 
+    /// Returns true for something else that a registry may keep under a tag, such as a Helm chart.
+    pub(super) fn is_artifact(&self) -> bool {
+        !IMAGE_CONFIGS.contains(&self.config.media_type.as_str())
+    }
+
     /// The digest of the image's configuration, unless it is broken.
     pub(super) fn config(&self) -> Option<Digest> {
         Digest::parse(&self.config.digest)
@@ -106,7 +126,8 @@ impl ImageIndex {
         self.manifests.iter().all(|choice| {
             // An entry without a platform may run anywhere.
             choice.platform.as_ref().is_some_and(|platform| {
-                platform.os != wanted.os || !wanted.runs(&platform.architecture)
+                platform.os != wanted.os
+                    || !wanted.runs_variant(&platform.architecture, &platform.variant)
             })
         })
     }
@@ -115,7 +136,9 @@ impl ImageIndex {
     pub fn digest_for(&self, wanted: &Platform) -> Result<Digest, String> {
         let mut fitting = self.manifests.iter().filter_map(|choice| {
             let platform = choice.platform.as_ref()?;
-            let fits = platform.os == wanted.os && platform.architecture == wanted.architecture;
+            let fits = platform.os == wanted.os
+                && platform.architecture == wanted.architecture
+                && wanted.runs_variant(&platform.architecture, &platform.variant);
             fits.then_some((platform.variant.as_str(), choice.digest.as_str()))
         });
         let variant = wanted.variant.as_deref().unwrap_or_default();
@@ -201,13 +224,13 @@ mod tests {
             {"digest":"b","size":20},{"digest":"a","size":100}]}"#;
         let image = |text: &str| match Manifest::parse(text.as_bytes()).unwrap() {
             Manifest::Image(image) => image,
-            Manifest::Index(_) => panic!("not an image"),
+            Manifest::Index(_) | Manifest::Obsolete => panic!("not an image"),
         };
         assert_eq!(image(text).bytes_beside(&[]), 127);
         let other = r#"{"config":{"digest":"d","size":9},"layers":[{"digest":"a","size":100}]}"#;
         assert_eq!(image(text).bytes_beside(&[image(other)]), 27);
         assert_eq!(image(text).bytes_beside(&[image(other), image(text)]), 0);
-        for broken in ["", "[]", "{}", r#"{"schemaVersion":1,"fsLayers":[]}"#] {
+        for broken in ["", "[]", "{}", r#"{"schemaVersion":2}"#] {
             assert!(Manifest::parse(broken.as_bytes()).is_err(), "{broken}");
         }
     }

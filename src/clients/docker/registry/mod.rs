@@ -18,8 +18,10 @@ pub mod auth;
 pub mod challenge;
 pub mod endpoint;
 pub mod error;
+mod exchange;
 pub mod hosts;
 pub mod manifest;
+pub mod patience;
 pub mod route;
 pub mod tags;
 
@@ -28,15 +30,15 @@ pub use manifest::ImageManifest;
 pub use route::RegistryConfig;
 pub use tags::{ImageFacts, Presence};
 
-use auth::Authorization;
 use endpoint::{Endpoint, endpoints};
+use error::Outage;
+use exchange::{Exchange, Logins, Resource};
 use manifest::{ACCEPTED, Manifest};
+use patience::{Errand, Patience};
 use route::Routes;
 
 /// The folder in which docker keeps the certificates of private registries.
 pub const CERTS_DIR: &str = "/etc/docker/certs.d";
-/// Some registries (registry.k8s.io) redirect once; none is known to redirect twice.
-const REDIRECTS_MAX: usize = 3;
 /// The time limit of a probe: enough for one TLS handshake across the world.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pauses before a request that met a rate limit is repeated. Some registries (ghcr.io) refuse
@@ -45,12 +47,16 @@ pub const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::f
 /// The longest `Retry-After` that is waited for on the spot.
 const SHORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
+const OBSOLETE: &str = "its manifest has the obsolete schema 1";
+
 /// A short-lived client for registries. It caches routes and tokens without expiry, and replaces a
 /// token only when it is refused.
 pub struct RegistryClient {
     pub routes: Routes,
     credentials: Arc<dyn Credentials>,
-    tokens: Mutex<BTreeMap<(String, String), Authorization>>,
+    logins: Mutex<Logins>,
+    /// Takes the place of the two fields below if no deployment waits for this client.
+    patience: Option<Arc<Patience>>,
     /// The registries that this client does not ask again, with the reason.
     skipped: Mutex<BTreeMap<String, SkipReason>>,
     /// The results of the requests since the last [`RegistryClient::take_contacts`].
@@ -102,7 +108,8 @@ impl RegistryClient {
             hosts_dir: None,
             routes: Routes::new(config),
             credentials,
-            tokens: Mutex::default(),
+            logins: Mutex::default(),
+            patience: None,
             skipped: Mutex::default(),
             contacts: Mutex::default(),
         }
@@ -120,6 +127,12 @@ impl RegistryClient {
     #[must_use]
     pub fn with_hosts_in(self, dir: Option<PathBuf>) -> RegistryClient {
         RegistryClient { hosts_dir: dir, ..self }
+    }
+
+    /// Lets threads send side by side, and waits for a registry that refuses them.
+    #[must_use]
+    pub fn with_patience(self, patience: Arc<Patience>) -> RegistryClient {
+        RegistryClient { patience: Some(patience), ..self }
     }
 
     /// Returns how much of the way to an image the engine's lookup covers.
@@ -207,6 +220,7 @@ impl RegistryClient {
     pub fn image(&self, name: &Named, platform: &Platform) -> Result<ImageManifest, RegistryError> {
         let digest = match self.parsed(name)? {
             Manifest::Image(image) => return Ok(image),
+            Manifest::Obsolete => return Err(RegistryError::unexpected(name, OBSOLETE)),
             Manifest::Index(index) if index.suits_none(platform) => {
                 let platform = format!("{}/{}", platform.os, platform.architecture);
                 return Err(RegistryError::OtherPlatform { image: name.to_string(), platform });
@@ -217,6 +231,7 @@ impl RegistryClient {
         };
         match self.parsed(&name.at(&digest))? {
             Manifest::Image(image) => Ok(image),
+            Manifest::Obsolete => Err(RegistryError::unexpected(name, OBSOLETE)),
             Manifest::Index(_) => Err(RegistryError::unexpected(name, "an index inside an index")),
         }
     }
@@ -232,7 +247,7 @@ impl RegistryClient {
     }
 
     fn manifest(&self, method: Method, name: &Named) -> Result<Response, RegistryError> {
-        self.at_any_endpoint(name, |endpoint| {
+        self.at_any_endpoint(name, Resource::Manifest, |endpoint| {
             let request = self.routes.request(method, &manifest_path(name, endpoint));
             ACCEPTED
                 .into_iter()
@@ -245,14 +260,13 @@ impl RegistryClient {
     fn at_any_endpoint(
         &self,
         name: &Named,
+        resource: Resource,
         request: impl Fn(&Endpoint) -> Request,
     ) -> Result<Response, RegistryError> {
-        let mut failed = Vec::new();
-        let mut endpoints = self.endpoints(name).into_iter().peekable();
-        while let Some(endpoint) = endpoints.next() {
-            // No mirror is waited for: the next endpoint can answer at once.
-            let pauses = if endpoints.peek().is_some() { &[][..] } else { &RETRY_PAUSES };
-            match self.at_endpoint(&request(&endpoint), name, &endpoint, pauses) {
+        let (endpoints, mut failed) = (self.endpoints(name), Vec::new());
+        for endpoint in &endpoints {
+            let pauses = self.pauses_at(endpoint, &endpoints);
+            match self.send(&request(endpoint), &self.exchange(name, endpoint, resource), pauses) {
                 Ok(answer) => return Ok(answer),
                 Err(error) => failed.push(error),
             }
@@ -260,16 +274,53 @@ impl RegistryClient {
         Err(RegistryError::combine(name, failed))
     }
 
-    /// Sends a request to one endpoint, unless that endpoint is skipped. A short rate limit is waited
-    /// out once for each of the `pauses`.
-    fn at_endpoint(
+    /// The pauses before a refused request is repeated. No mirror is waited for, since another of
+    /// `all` endpoints can answer at once.
+    fn pauses_at(&self, endpoint: &Endpoint, all: &[Endpoint]) -> &[Duration] {
+        match &self.patience {
+            _ if all.last() != Some(endpoint) => &[],
+            Some(_) => &patience::PAUSES,
+            None => &RETRY_PAUSES,
+        }
+    }
+
+    fn exchange<'a>(
+        &'a self,
+        name: &'a Named,
+        endpoint: &'a Endpoint,
+        resource: Resource,
+    ) -> Exchange<'a> {
+        let (routes, credentials, logins) = (&self.routes, &*self.credentials, &self.logins);
+        Exchange { routes, credentials, logins, name, endpoint, resource }
+    }
+
+    fn send(
         &self,
         request: &Request,
-        name: &Named,
-        endpoint: &Endpoint,
+        exchange: &Exchange<'_>,
         pauses: &[Duration],
     ) -> Result<Response, RegistryError> {
-        let registry = endpoint.name.clone();
+        let Some(patience) = &self.patience else {
+            return self.send_unless_skipped(request, exchange, pauses);
+        };
+        patience.run(&Errand {
+            registry: &exchange.endpoint.name,
+            resource: exchange.resource,
+            pauses,
+            send: &|| exchange.send(request),
+            answers_probe: &|| self.answers_probe(exchange),
+        })
+    }
+
+    /// Sends the request of a deployment. A short rate limit is waited out once for each of the
+    /// `pauses`. After any other the endpoint is skipped, and so is one that is unreachable.
+    fn send_unless_skipped(
+        &self,
+        request: &Request,
+        exchange: &Exchange<'_>,
+        pauses: &[Duration],
+    ) -> Result<Response, RegistryError> {
+        let registry = exchange.endpoint.name.clone();
         // Locked during the request, so that other threads wait for its result.
         let mut skipped = locked(&self.skipped);
         let answer = match skipped.get(&registry).cloned() {
@@ -277,14 +328,18 @@ impl RegistryClient {
                 return Err(RegistryError::RateLimited { registry, retry_after });
             }
             Some(SkipReason::Silent(why)) => {
-                return Err(RegistryError::Unreachable { registry, why, silent: false });
+                return Err(RegistryError::Unreachable { registry, why, outage: Outage::Down });
             }
-            Some(SkipReason::Unprobed(why)) if !self.answers_probe(name, endpoint) => {
-                Err(RegistryError::Unreachable { registry: registry.clone(), why, silent: true })
+            Some(SkipReason::Unprobed(why)) if !self.answers_probe(exchange) => {
+                Err(RegistryError::Unreachable {
+                    registry: registry.clone(),
+                    why,
+                    outage: Outage::Silent,
+                })
             }
             Some(SkipReason::Unprobed(_)) | None => {
                 skipped.remove(&registry);
-                let mut answer = self.ask_with_login(request, name, endpoint);
+                let mut answer = exchange.send(request);
                 for pause in pauses {
                     let Err(RegistryError::RateLimited { retry_after, .. }) = answer else { break };
                     let wanted = retry_after.unwrap_or_default();
@@ -292,7 +347,7 @@ impl RegistryClient {
                         break;
                     }
                     SystemClock::default().sleep(wanted.max(*pause));
-                    answer = self.ask_with_login(request, name, endpoint);
+                    answer = exchange.send(request);
                 }
                 answer
             }
@@ -304,8 +359,8 @@ impl RegistryClient {
                 contact.retry_after = *retry_after;
                 skipped.insert(registry, SkipReason::RateLimited(*retry_after));
             }
-            Err(RegistryError::Unreachable { why, silent, .. }) => {
-                contact.silent = silent.then(|| why.clone());
+            Err(RegistryError::Unreachable { why, outage, .. }) => {
+                contact.silent = (*outage == Outage::Silent).then(|| why.clone());
                 skipped.insert(registry, SkipReason::Silent(why.clone()));
             }
             Ok(_) | Err(_) => {}
@@ -315,63 +370,9 @@ impl RegistryClient {
     }
 
     /// Returns true if an endpoint gives any answer at all to a request without credentials.
-    fn answers_probe(&self, name: &Named, endpoint: &Endpoint) -> bool {
+    fn answers_probe(&self, Exchange { name, endpoint, .. }: &Exchange<'_>) -> bool {
         let probe = Request::new(Method::Head, manifest_path(name, endpoint), PROBE_TIMEOUT);
         endpoint.send(&self.routes, &endpoint.site, &probe).is_ok()
-    }
-
-    /// Sends a request, and authenticates if the registry answers 401.
-    fn ask_with_login(
-        &self,
-        request: &Request,
-        name: &Named,
-        endpoint: &Endpoint,
-    ) -> Result<Response, RegistryError> {
-        let key = (endpoint.name.clone(), name.repository().to_owned());
-        let known = locked(&self.tokens).get(&key).cloned();
-        let first = self.ask(request, endpoint, known.as_ref())?;
-        let (answer, authorization) = match first.head.status {
-            401 => {
-                let authorization =
-                    auth::authorize(&self.routes, &*self.credentials, name, endpoint, &first.head)?;
-                let second = self.ask(request, endpoint, Some(&authorization))?;
-                if second.head.ok() {
-                    locked(&self.tokens).insert(key, authorization.clone());
-                }
-                (second, Some(authorization))
-            }
-            _ => (first, known),
-        };
-        let anonymous = authorization.is_some_and(|authorization| authorization.anonymous);
-        match error::check(name, &endpoint.name, &answer.head) {
-            Ok(()) => Ok(answer),
-            Err(error) => Err(if anonymous { error.uncertain() } else { error }),
-        }
-    }
-
-    /// Sends one request and follows its redirects.
-    fn ask(
-        &self,
-        request: &Request,
-        endpoint: &Endpoint,
-        authorization: Option<&Authorization>,
-    ) -> Result<Response, RegistryError> {
-        let mut request = request.clone();
-        let bare = request.clone();
-        if let Some(authorization) = authorization {
-            request = request.header("Authorization", &authorization.header);
-        }
-        let mut answer = endpoint.send(&self.routes, &endpoint.site, &request)?;
-        for _ in 0..REDIRECTS_MAX {
-            let Some(target) = route::redirect_target(&answer.head) else { break };
-            // A redirect never carries credentials, and never leads to plain http.
-            let onward = Request { url: target, ..bare.clone() };
-            answer = self
-                .routes
-                .send_verified(&endpoint.site, &onward)
-                .map_err(|cause| RegistryError::unreachable(&endpoint.name, &cause))?;
-        }
-        Ok(answer)
     }
 }
 

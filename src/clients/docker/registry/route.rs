@@ -96,14 +96,22 @@ pub fn split_url(url: &str) -> Option<(Site, String)> {
     Some((Site { scheme: Some(scheme), ..Site::new(authority) }, path))
 }
 
-/// Returns the target of a redirect, provided that it is an https URL.
-pub fn redirect_target(head: &Head) -> Option<String> {
-    match head.status {
-        301 | 302 | 307 | 308 => {}
-        _ => return None,
+/// Returns the site and the path to which the answer for a `path` of a `site` redirects.
+pub fn redirect_target(head: &Head, site: &Site, path: &str) -> Option<(Site, String)> {
+    let location = head.header("location").filter(|it| it.bytes().all(|b| b.is_ascii_graphic()))?;
+    [301, 302, 303, 307, 308].contains(&head.status).then_some(())?;
+    if let Some(rest) = location.strip_prefix("//") {
+        let (other, path) = split_url(&format!("https://{rest}"))?;
+        return Some((Site { scheme: site.scheme, ..other }, path));
     }
-    let (site, path) = split_url(head.header("location")?)?;
-    (site.scheme == Some(Scheme::Https)).then(|| format!("https://{}{path}", site.authority))
+    let (reference, file) = (location.split('#').next()?, path.split('?').next()?);
+    let base = match reference.chars().next()? {
+        '/' => "",
+        '?' => file,
+        _ if reference.split(['/', '?']).next()?.contains(':') => return split_url(location),
+        _ => &file[..=file.rfind('/')?],
+    };
+    Some((site.clone(), format!("{base}{reference}")))
 }
 
 /// The requirement on a site's certificate.
@@ -197,22 +205,17 @@ impl Routes {
         Err(failure)
     }
 
-    /// Sends a request to a whole https URL that the registry at `from` named. Any other site needs
-    /// a verified certificate, also on this host or the insecure list: a registry must not steer us
-    /// there.
-    pub(super) fn send_verified(
+    /// Sends a request to another site than the registry, which has redirected there. Over https that
+    /// needs a verified certificate, also on this host or the insecure list. The caller decides
+    /// whether plain http will do.
+    pub(super) fn send_onward(
         &self,
-        from: &Site,
+        site: &Site,
         request: &Request,
     ) -> Result<Response, HttpError> {
-        let Some((site, path)) = split_url(&request.url) else {
-            return Err(HttpError::Protocol("not a URL".to_owned()));
-        };
-        let below = Request { url: path, ..request.clone() };
-        if site.authority.eq_ignore_ascii_case(&from.authority) {
-            return self.send(&Site { trust: from.trust.clone(), ..site }, &below);
-        }
-        match self.send_with(&site, Verification::Required, &below) {
+        let is_plain = site.scheme == Some(Scheme::Http);
+        let verification = if is_plain { Verification::Waived } else { Verification::Required };
+        match self.send_with(site, verification, request) {
             Err(HttpError::Tls(why)) => {
                 Err(HttpError::Tls(format!("redirected to {}: {why}", site.authority)))
             }
@@ -289,6 +292,27 @@ mod tests {
     use super::super::tests::{Wallet, client};
     use super::{Scheme, Site};
     use renew_base::sys::net::http::TlsTrust;
+
+    #[test]
+    fn a_location_is_resolved_as_a_browser_does() {
+        for (location, expected) in [
+            ("/store/1?x=a:b#c", Some("r /store/1?x=a:b")),
+            ("other", Some("r /v2/a/other")),
+            ("?page=2", Some("r /v2/a/b?page=2")),
+            ("//cdn/x", Some("cdn /x")),
+            ("https://cdn:1", Some("cdn:1 /")),
+            ("ftp://cdn/x", None),
+            ("https://u:p@cdn/x", None),
+            ("/a b", None),
+            ("", None),
+        ] {
+            let headers = vec![("location".to_owned(), location.to_owned())];
+            let head = renew_base::sys::net::http::Head { status: 303, headers };
+            let found = super::redirect_target(&head, &Site::new("r"), "/v2/a/b?n=1/2");
+            let found = found.map(|(site, path)| format!("{} {path}", site.authority));
+            assert_eq!(found.as_deref(), expected, "{location}");
+        }
+    }
 
     #[test]
     fn a_name_that_is_not_loopback_by_its_letters_gets_verified_https_only() {

@@ -12,9 +12,10 @@ use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
 use super::endpoint::Endpoint;
+use super::exchange::Resource;
 use super::manifest::{ImageManifest, Manifest};
-use super::route::split_url;
-use super::{RETRY_PAUSES, RegistryClient, RegistryError};
+use super::{RegistryClient, RegistryError};
+use crate::docker::digest::Digest;
 use crate::docker::engine::Platform;
 use crate::docker::reference::{Named, is_tag};
 use renew_base::sys::net::http::{Head, Method, escape};
@@ -43,7 +44,7 @@ struct Tag<'a>(#[serde(borrow)] Cow<'a, str>);
 #[derive(Debug, PartialEq)]
 pub enum Presence {
     Present(ImageFacts),
-    /// Nothing, or only images for other platforms.
+    /// Nothing that the engine could pull and run.
     Absent,
     /// The caller has allowed too few requests for manifests.
     NotAsked,
@@ -63,6 +64,7 @@ pub struct ImageConfig {
     created: Option<String>,
     os: String,
     architecture: String,
+    variant: String,
     config: Option<RunConfig>,
 }
 
@@ -73,20 +75,19 @@ struct RunConfig {
 }
 
 impl RegistryClient {
-    /// Passes the valid tags of each page to `on_page`, which returns false to give up. The
-    /// registry itself is asked before its mirrors, since a mirror may list only what it has
-    /// cached.
+    /// Passes the valid tags of each page to `on_page`. The registry itself is asked before its
+    /// mirrors, since a mirror may list only what it has cached.
     ///
     /// # Errors
     /// Fails unless one endpoint has given its whole list.
     pub fn tags(
         &self,
         name: &Named,
-        on_page: &mut dyn FnMut(&[&str]) -> bool,
+        on_page: &mut dyn FnMut(&[&str]),
     ) -> Result<(), RegistryError> {
-        let mut failed = Vec::new();
-        for endpoint in self.endpoints(name).iter().rev() {
-            match self.tags_at(name, endpoint, on_page) {
+        let (endpoints, mut failed) = (self.endpoints(name), Vec::new());
+        for endpoint in endpoints.iter().rev() {
+            match self.tags_at(name, endpoint, self.pauses_at(endpoint, &endpoints), on_page) {
                 Ok(()) => return Ok(()),
                 Err(error) => failed.insert(0, error),
             }
@@ -98,20 +99,22 @@ impl RegistryClient {
         &self,
         name: &Named,
         endpoint: &Endpoint,
-        take: &mut dyn FnMut(&[&str]) -> bool,
+        pauses: &[Duration],
+        take: &mut dyn FnMut(&[&str]),
     ) -> Result<(), RegistryError> {
         let flaw = |why: &str| RegistryError::unexpected(name, &format!("its list of tags {why}"));
         let list = format!("{}/{}/tags/list", endpoint.api, name.repository());
         let first = format!("{list}?n={PAGE_TAGS}{}", endpoint.query.replacen('?', "&", 1));
         let (clock, mut path) = (SystemClock::default(), first.clone());
         let (mut asked, mut n_tags) = (BTreeSet::new(), 0);
+        let exchange = self.exchange(name, endpoint, Resource::List);
         while asked.insert(path.clone())
             && asked.len() <= PAGES_MAX
             && n_tags <= TAGS_MAX
             && clock.monotonic() < LIST_TIME_MAX
         {
             let request = self.routes.request(Method::Get, &path).body_bytes_max(PAGE_BYTES_MAX);
-            let answer = match self.at_endpoint(&request, name, endpoint, &RETRY_PAUSES) {
+            let answer = match self.send(&request, &exchange, pauses) {
                 Err(RegistryError::NotFound(_)) if asked.len() > 1 => Err(flaw("breaks off")),
                 other => other,
             }?;
@@ -119,12 +122,11 @@ impl RegistryClient {
                 serde_json::from_slice(&answer.body).map_err(|_| flaw("is not readable"))?;
             let all = page.tags.unwrap_or_default();
             n_tags += all.len();
-            if !take(&Vec::from_iter(all.iter().map(|tag| &*tag.0).filter(|tag| is_tag(tag)))) {
-                return Err(flaw("was not read to its end"));
-            }
+            take(&Vec::from_iter(all.iter().map(|tag| &*tag.0).filter(|tag| is_tag(tag))));
             path = match (next_link(&answer.head), all.last()) {
-                (Some(link), _) => path_of(link, endpoint, &list)
-                    .ok_or_else(|| flaw("goes on at a foreign address"))?,
+                (Some(link), _) => {
+                    path_of(link, &list).ok_or_else(|| flaw("goes on at a foreign address"))?
+                }
                 (None, Some(last)) if all.len() == PAGE_TAGS => {
                     let next = format!("{first}&last={}", escape(&last.0));
                     // The registry knows no pages, and happens to have just so many tags.
@@ -150,27 +152,41 @@ impl RegistryClient {
         platform: &Platform,
         may_fetch: &mut dyn FnMut() -> bool,
     ) -> Result<Presence, RegistryError> {
-        if !may_fetch() {
-            return Ok(Presence::NotAsked);
+        // A cleanup may have deleted any part of an image, and left its tag.
+        match self.find(name, platform, may_fetch) {
+            Err(RegistryError::NotFound(_)) => Ok(Presence::Absent),
+            other => other,
         }
-        let digest = match self.parsed(name) {
-            Err(RegistryError::NotFound(_)) => return Ok(Presence::Absent),
-            Err(error) => return Err(error),
-            Ok(Manifest::Image(image)) => return self.presence_of(name, &image, platform),
-            Ok(Manifest::Index(index)) if index.suits_none(platform) => {
-                return Ok(Presence::Absent);
+    }
+
+    fn find(
+        &self,
+        name: &Named,
+        platform: &Platform,
+        may_fetch: &mut dyn FnMut() -> bool,
+    ) -> Result<Presence, RegistryError> {
+        let mut wanted = name.clone();
+        // The manifest of the tag, and one that its index names.
+        for _ in 0..2 {
+            if !may_fetch() {
+                return Ok(Presence::NotAsked);
             }
-            Ok(Manifest::Index(index)) => index.digest_for(platform),
-        };
-        // The index has an image that runs here without being made for it, as one for 386 does.
-        let Ok(digest) = digest else { return Ok(Presence::Present(ImageFacts::default())) };
-        if !may_fetch() {
-            return Ok(Presence::NotAsked);
+            let index = match self.parsed(&wanted)? {
+                Manifest::Image(image) if !image.is_artifact() => {
+                    return self.presence_of(name, &image, platform);
+                }
+                Manifest::Index(index) if !index.suits_none(platform) => index,
+                Manifest::Image(_) | Manifest::Index(_) | Manifest::Obsolete => {
+                    return Ok(Presence::Absent);
+                }
+            };
+            match index.digest_for(platform) {
+                Ok(digest) => wanted = name.at(&digest),
+                // It has an image that runs here without being made for it, as one for 386 does.
+                Err(_) => return Ok(Presence::Present(ImageFacts::default())),
+            }
         }
-        match self.parsed(&name.at(&digest))? {
-            Manifest::Image(image) => self.presence_of(name, &image, platform),
-            Manifest::Index(_) => Err(RegistryError::unexpected(name, "an index inside an index")),
-        }
+        Err(RegistryError::unexpected(name, "an index inside an index"))
     }
 
     fn presence_of(
@@ -181,10 +197,14 @@ impl RegistryClient {
     ) -> Result<Presence, RegistryError> {
         let broken = || RegistryError::unexpected(name, "its configuration is not readable");
         let digest = image.config().ok_or_else(broken)?;
-        let answer = self.at_any_endpoint(name, |Endpoint { api, query, .. }| {
-            let path = format!("{api}/{}/blobs/{digest}{query}", name.repository());
-            self.routes.request(Method::Get, &path)
-        })?;
+        let answer =
+            self.at_any_endpoint(name, Resource::Blob, |Endpoint { api, query, .. }| {
+                let path = format!("{api}/{}/blobs/{digest}{query}", name.repository());
+                self.routes.request(Method::Get, &path)
+            })?;
+        if Digest::of(&answer.body) != digest {
+            return Err(broken());
+        }
         let config: ImageConfig = serde_json::from_slice(&answer.body).map_err(|_| broken())?;
         Ok(config.presence(platform))
     }
@@ -193,7 +213,8 @@ impl RegistryClient {
 impl ImageConfig {
     pub fn presence(self, platform: &Platform) -> Presence {
         let is_foreign = !self.os.is_empty() && self.os != platform.os
-            || !self.architecture.is_empty() && !platform.runs(&self.architecture);
+            || !self.architecture.is_empty()
+                && !platform.runs_variant(&self.architecture, &self.variant);
         if is_foreign {
             return Presence::Absent;
         }
@@ -213,15 +234,11 @@ pub fn next_link(head: &Head) -> Option<&str> {
     })
 }
 
-/// The path at which an `endpoint` has the page of a `link`. A registry behind a proxy may name another
-/// host, to which no login must go, so only the query of such a link is taken.
-fn path_of(link: &str, endpoint: &Endpoint, list: &str) -> Option<String> {
+/// The path of the page of a `link`. A registry behind a proxy may name another host, to which no login
+/// must go, or leave out a part of the path. So only the query is taken.
+fn path_of(link: &str, list: &str) -> Option<String> {
     link.bytes().all(|it| it.is_ascii_graphic()).then_some(())?;
-    match split_url(link) {
-        Some((site, path)) if site.authority == endpoint.site.authority => Some(path),
-        None if link.starts_with('/') && !link.starts_with("//") => Some(link.to_owned()),
-        Some(_) | None => Some(format!("{list}?{}", link.split_once('?')?.1)),
-    }
+    Some(format!("{list}?{}", link.split_once('?')?.1))
 }
 
 #[cfg(test)]
@@ -241,7 +258,6 @@ mod tests {
         let result =
             client(with_password()).tags(&name(&format!("127.0.0.1:{port}/a:1")), &mut |tags| {
                 n_tags += tags.len();
-                true
             });
         (result.map(|()| n_tags).map_err(|it| it.to_string()), log.lines().len())
     }
@@ -259,9 +275,11 @@ mod tests {
         for link in [
             r#"</v2/a/tags/list?last=x>; rel="next""#,
             r#"</first>; rel="prev", <http://inner:5000/v2/a/tags/list?n=1&last=x>; rel=next"#,
+            r#"</v2/tags/list?last=x>; rel="next""#,
             "",
         ] {
             let found = listed(move |asked, out| match is_first(asked) {
+                _ if !asked.line.contains(" /v2/a/tags/list?") => answer(out, 404, &[], ""),
                 true => answer(out, 200, &[("Link", link)], &page(1000)),
                 false => answer(out, 200, &[], r#"{"tags":["1.2","<b>","a b","\u001b[2J"]}"#),
             });

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 
-use super::{RegistryClient, RegistryConfig, RegistryError};
+use super::error::Outage;
+use super::{Presence, RegistryClient, RegistryConfig, RegistryError};
 use crate::docker::credentials::{Credentials, CredentialsError, RegistryAuth};
 use crate::docker::digest::Digest;
 use crate::docker::engine::{InsecureRegistries, Platform};
@@ -296,14 +297,78 @@ fn a_hostile_realm_gets_nothing() {
 }
 
 #[test]
-fn a_redirect_takes_no_credentials_along_and_never_leaves_https() {
-    let (trap, trapped) = fake_http::tcp(|_, out| answer(out, 200, &[], "{}"));
-    let location = format!("http://127.0.0.1:{trap}/v2/a/manifests/t");
-    let (_, found) = digest(with_password(), move |_, out| {
-        answer(out, 307, &[("Location", &location)], "");
-    });
-    assert!(matches!(found, Err(RegistryError::Unexpected { .. })), "{found:?}");
-    assert_eq!(trapped.lines(), Vec::<String>::new());
+fn the_challenge_for_one_repository_saves_the_refusal_for_the_next() {
+    let (port, log) = fake_http::tcp(token_registry);
+    let client = client(with_password());
+    for image in ["a:t", "b:t"] {
+        client.digest(&name(&format!("127.0.0.1:{port}/{image}"))).unwrap();
+    }
+    let second = ["GET /token?x=y&scope=repository%3Ab%3Apull&service=s", "HEAD /v2/b/manifests/t"];
+    assert_eq!(log.lines()[3..], second);
+}
+
+#[test]
+fn the_target_of_a_redirect_gets_an_anonymous_token_and_no_credentials() {
+    let (hub, at_hub) = fake_http::tcp(token_registry);
+    let (_, found) =
+        digest(with_password(), move |asked, out| match asked.header("authorization") {
+            None => answer(out, 401, &[("WWW-Authenticate", "Basic realm=\"r\"")], ""),
+            Some(_) => {
+                answer(out, 303, &[("Location", &format!("http://127.0.0.1:{hub}/v2/a"))], "")
+            }
+        });
+    assert_eq!(found.unwrap(), Digest::of(b""));
+    let asked = at_hub.all();
+    let shown = Vec::from_iter(asked.iter().map(|it| it.header("authorization")));
+    assert_eq!(shown, [None, None, Some("Bearer tok")]);
+}
+
+#[test]
+fn a_manifest_is_not_fetched_over_plain_http_from_an_untrusted_server() {
+    let location = "http://store.invalid/v2/a/manifests/t";
+    let (_, found) = digest(Wallet(None), |_, out| answer(out, 307, &[("Location", location)], ""));
+    assert!(found.unwrap_err().to_string().contains("store.invalid without encryption"));
+}
+
+#[test]
+fn only_an_image_that_can_be_pulled_and_run_is_present() {
+    const CONFIG: &str = r#"{"os":"linux","architecture":"arm","variant":"v6"}"#;
+    let image = |config: &str, media_type: &str| {
+        let digest = Digest::of(config.as_bytes()).to_string();
+        let config = serde_json::json!({"digest": digest, "size": 1, "mediaType": media_type});
+        serde_json::json!({"config": config, "layers": []}).to_string()
+    };
+    let index = |image: &str, variant: &str| {
+        let platform =
+            serde_json::json!({"os": "linux", "architecture": "arm", "variant": variant});
+        let digest = Digest::of(image.as_bytes()).to_string();
+        serde_json::json!({"manifests": [{"digest": digest, "platform": platform}]}).to_string()
+    };
+    let good = image(CONFIG, "application/vnd.oci.image.config.v1+json");
+    for (manifest, is_present) in [
+        (good.clone(), true),
+        (index(&good, "v6"), true),
+        (index(&good, "v7"), false),
+        (index("deleted", "v6"), false),
+        (image("deleted", ""), false),
+        (image(CONFIG, "application/vnd.cncf.helm.config.v1+json"), false),
+        (r#"{"schemaVersion":1,"fsLayers":[]}"#.to_owned(), false),
+    ] {
+        let (served, good) = (manifest.clone(), good.clone());
+        let (port, _) = fake_http::tcp(move |asked, out| match asked.line.rsplit('/').next() {
+            Some("t") => answer(out, 200, &[], &served),
+            Some("store") => answer(out, 200, &[], CONFIG),
+            it if it == Some(Digest::of(good.as_bytes()).as_str()) => answer(out, 200, &[], &good),
+            it if it == Some(Digest::of(CONFIG.as_bytes()).as_str()) => {
+                answer(out, 302, &[("Location", "/store")], "");
+            }
+            _ => answer(out, 404, &[], ""),
+        });
+        let (name, pi) =
+            (name(&format!("127.0.0.1:{port}/a:t")), Platform::parse("armel").unwrap());
+        let found = client(Wallet(None)).presence(&name, &pi, &mut || true).unwrap();
+        assert_eq!(found != Presence::Absent, is_present, "{manifest}");
+    }
 }
 
 #[test]
@@ -339,7 +404,10 @@ fn answers_beyond_all_measure_are_errors() {
         let many = "A: b\r\n".repeat(200_000);
         let _ = write!(out, "HTTP/1.1 200 OK\r\n{many}Content-Length: 0\r\n\r\n");
     });
-    assert!(matches!(found, Err(RegistryError::Unreachable { silent: false, .. })), "{found:?}");
+    assert!(
+        matches!(found, Err(RegistryError::Unreachable { outage: Outage::Down, .. })),
+        "{found:?}"
+    );
     for start in ["", r#"{"unknown":"#, r#"{"manifests":"#] {
         let body = format!("{start}{}", "[".repeat(2_000_000));
         let (port, _) = fake_http::tcp(move |_, out| answer(out, 200, &[], &body));

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use chrono::Local;
-
 use renew_base::problem::Problem;
 use renew_core::config::Config;
-use renew_core::decide::version::name_and_tag;
 use renew_core::events::{self, Event};
-use renew_core::state::Quarantine;
 use renew_core::state::StateDir;
-use renew_core::state::outdated::{LastCheck, TagEntry, TagReport, TagState};
+use renew_core::state::outdated::{LastCheck, Occasion, TagEntry, TagReport, TagState};
 
 const REASON: &str = "newer_tags";
 /// What fits into a notice beside its last sentence.
@@ -20,26 +16,31 @@ const LIST_BYTES_MAX: usize = 1000;
 ///
 /// # Errors
 /// Fails if the report cannot be stored.
-pub fn announce_outdated(config: &Config, report: TagReport) -> Result<(), Problem> {
+pub fn announce_outdated(
+    config: &Config,
+    report: TagReport,
+    occasion: Occasion,
+) -> Result<(), Problem> {
     let state = StateDir::at(&config.state_dir);
     let mut last = LastCheck::of(&state).unwrap_or_default();
-    if let Some(message) = message(&state, &take_news(&mut last, &report)) {
+    let n_unknown = report.with(TagState::Unknown).count();
+    if let Some(message) = message(&take_news(&mut last, &report), n_unknown) {
         let event = Event::Announcement { reason: REASON, message: &message };
         events::publish(config, report.checked_at, None, event);
     }
     if let Some(TagEntry { image, reason: Some(why), .. }) = report.with(TagState::Unknown).next() {
-        let n_unknown = report.with(TagState::Unknown).count();
         log::warn!(
             "the newer tags of {n_unknown} images are unknown, such as those of {image}: {why}"
         );
     }
-    last.report = report;
+    last.replace(report, occasion);
     last.store(&state)
 }
 
 /// Returns the entries with a successor that was not told, and notes them as told. What was told of an
 /// unknown image stays, or it would be news again after each outage of its registry.
 fn take_news<'r>(last: &mut LastCheck, report: &'r TagReport) -> Vec<&'r TagEntry> {
+    follow_moves(last, report);
     for (service, announced) in &mut last.announced {
         announced.retain(|name, _| {
             let mut own = report.images.iter().filter(|it| it.service == *service);
@@ -61,30 +62,24 @@ fn take_news<'r>(last: &mut LastCheck, report: &'r TagReport) -> Vec<&'r TagEntr
     news
 }
 
-/// Says which successors of an entry have failed on this host, so that nobody takes one again unwarned.
-fn failures(state: &StateDir, entry: &TagEntry) -> String {
-    let Ok(record) = state.record(&entry.service) else { return String::new() };
-    let failed =
-        record.quarantine.values().filter_map(|all| all.get(&entry.compose_service)).flatten();
-    let mut text = String::new();
-    for tag in entry.successors() {
-        let is_of_tag =
-            |it: &&Quarantine| it.with.is_none() && name_and_tag(&it.target.image).1 == tag;
-        if let Some(failure) = failed.clone().rfind(is_of_tag) {
-            text += &format!(
-                " ({tag} failed here on {})",
-                failure.since.with_timezone(&Local).date_naive()
-            );
+/// Passes what was told of a service that is gone on to the one that has its images now, as when a stack
+/// has moved to another folder.
+fn follow_moves(last: &mut LastCheck, report: &TagReport) {
+    let services = BTreeSet::from_iter(report.images.iter().map(|it| &it.service));
+    for old in last.report.images.iter().filter(|it| !services.contains(&it.service)) {
+        let told = last.announced.get(&old.service).and_then(|it| it.get(&old.compose_service));
+        let told = told.cloned().unwrap_or_default();
+        for heir in report.images.iter().filter(|it| it.image == old.image) {
+            let of_service = last.announced.entry(heir.service.clone()).or_default();
+            of_service.entry(heir.compose_service.clone()).or_default().extend(told.clone());
         }
     }
-    text
 }
 
-fn message(state: &StateDir, news: &[&TagEntry]) -> Option<String> {
+fn message(news: &[&TagEntry], n_unknown: usize) -> Option<String> {
     let mut items = Vec::new();
     let mut n_bytes = 0;
-    for item in news.iter().map(|it| format!("{} {}{}", it.name(), it.step(), failures(state, it)))
-    {
+    for item in news.iter().map(|it| format!("{} {}", it.name(), it.step())) {
         n_bytes += item.len() + "; ".len();
         if n_bytes > LIST_BYTES_MAX {
             items.push(format!("and {} more", news.len() - items.len()));
@@ -92,7 +87,13 @@ fn message(state: &StateDir, news: &[&TagEntry]) -> Option<String> {
         }
         items.push(item);
     }
-    (!items.is_empty()).then(|| format!("{}. `renew outdated` lists all", items.join("; ")))
+    let unknown = match n_unknown {
+        0 => String::new(),
+        1 => ". 1 image is unknown".to_owned(),
+        _ => format!(". {n_unknown} images are unknown"),
+    };
+    (!items.is_empty())
+        .then(|| format!("{}{unknown}. `renew outdated` lists all", items.join("; ")))
 }
 
 #[cfg(test)]
@@ -100,28 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_successor_that_has_failed_here_is_offered_with_the_day_of_its_failure() {
-        let last: LastCheck =
-            serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
-                .unwrap();
-        let golden = include_str!("../../../../tests/golden/service-record-v1-left.json");
-        let mut record: renew_core::state::Record = serde_json::from_str(golden).unwrap();
-        let of_shop = record.quarantine.get_mut("shop").unwrap();
-        let mut failure = of_shop["web"][0].clone();
-        failure.target.image = "postgres:17.5".to_owned();
-        let day = failure.since.with_timezone(&Local).date_naive();
-        of_shop.insert("db".to_owned(), vec![failure]);
-        let dir = tempfile::tempdir().unwrap();
-        let state = StateDir::at(&dir.path().join("state"));
-        state.prepare().unwrap();
-        state.store(&state.lock("shop").unwrap(), &record).unwrap();
-
-        let said = message(&state, &[&last.report.images[0]]).unwrap();
-        assert!(said.contains(&format!(" (17.5 failed here on {day}). ")), "{said}");
-    }
-
-    #[test]
-    fn a_successor_is_news_once_also_across_an_outage() {
+    fn a_successor_is_news_once_also_across_an_outage_and_a_move() {
         let mut last: LastCheck =
             serde_json::from_str(include_str!("../../../../tests/golden/outdated-v1.json"))
                 .unwrap();
@@ -129,7 +109,7 @@ mod tests {
         let unread =
             TagEntry { state: TagState::Unknown, compose_service: String::new(), ..first.clone() };
         let newer = TagEntry { newest: Some("18.2".to_owned()), ..first.clone() };
-        let state = StateDir::at(std::path::Path::new("/nonexistent"));
+        let moved = TagEntry { service: "store".to_owned(), ..newer.clone() };
         let announced = "shop/db 17.2 -> 17.5 or 18.2. `renew outdated` lists all";
         for (entry, expected) in [
             (&first, None),
@@ -137,11 +117,16 @@ mod tests {
             (&first, None),
             (&newer, Some(announced)),
             (&newer, None),
+            (&moved, None),
         ] {
             report.images = vec![entry.clone()];
-            assert_eq!(message(&state, &take_news(&mut last, &report)).as_deref(), expected);
+            assert_eq!(message(&take_news(&mut last, &report), 0).as_deref(), expected);
+            last.replace(report.clone(), Occasion::Schedule);
         }
-        let many = message(&state, &[&first; 100]).unwrap();
-        assert!(many.len() < 1100 && many.contains("; and 67 more."), "{many}");
+        let many = message(&[&first; 100], 2).unwrap();
+        assert!(
+            many.len() < 1100 && many.contains("; and 67 more. 2 images are unknown."),
+            "{many}"
+        );
     }
 }

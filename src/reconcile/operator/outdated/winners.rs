@@ -1,18 +1,23 @@
-//! Picks the *winners* among the successors of a tag: the newest that exist for the platform and are not
-//! stale. A stale tag, such as qBittorrent's `20.04.1`, has a great number and was built long ago.
+//! Picks the *winners* among the successors of a tag: the newest that exist for the platform, are released
+//! and are not stale.
+//! A stale tag, such as qBittorrent's `20.04.1`, has a great number and was built long ago.
 //!
 //! That takes manifests, and each of them counts as a pull on Docker Hub. So one check fetches only a few
 //! there, and remembers them for the next. A winner that it could not look at is *unconfirmed*.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use chrono::{DateTime, Datelike, TimeDelta, Utc};
 
 use super::pins::Pin;
+use renew_base::sys::threads::mutex::locked;
 use renew_clients::connections::Clients;
-use renew_clients::docker::engine::Platform;
+use renew_clients::docker::engine::{Engine, Platform};
 use renew_clients::docker::reference::{HUB, Named, Reference};
+use renew_clients::docker::registry::patience::{Patience, REST_MAX};
 use renew_clients::docker::registry::{ImageFacts, Presence, RegistryClient};
 use renew_core::decide::tag_order::Candidates;
 use renew_core::decide::version::Claims;
@@ -27,20 +32,20 @@ const STALE_AFTER: TimeDelta = TimeDelta::days(365);
 /// An earlier date is made up, as 1970 and 1980 are in reproducible builds.
 const FIRST_YEAR: i32 = 2010;
 const REMEMBERED_FOR: TimeDelta = TimeDelta::days(180);
-/// The image for a platform may be pushed later than its tag.
+/// The image for a platform may be pushed later than its tag, and a release replaces its beta.
 const ABSENCE_REMEMBERED_FOR: TimeDelta = TimeDelta::days(6);
-/// The longest `Retry-After` that is believed.
-const REST_MAX: Duration = Duration::from_hours(24);
 
-/// The requests of one check.
-pub struct Inquiry<'c> {
-    clients: &'c Clients<'c>,
+/// The requests of one check, which several threads make.
+pub struct Inquiry {
     pub registry: RegistryClient,
+    patience: Arc<Patience>,
+    engine: Option<Engine>,
+    platform: Platform,
+    began: DateTime<Utc>,
     stored: RegistryMemory,
-    memory: RegistryMemory,
-    /// The answers of this check, or why there is none, by image and platform.
-    seen: BTreeMap<String, Result<SeenImage, String>>,
-    n_hub_manifests: usize,
+    /// The answers that count for this check, or why there is none, by image and platform.
+    seen: Mutex<BTreeMap<String, Result<SeenImage, String>>>,
+    n_hub_manifests: AtomicUsize,
 }
 
 struct Winner<'p> {
@@ -49,43 +54,62 @@ struct Winner<'p> {
     releases: Option<String>,
 }
 
-impl<'c> Inquiry<'c> {
-    pub fn begin(clients: &'c Clients<'c>, state: &StateDir) -> Inquiry<'c> {
-        let (stored, now) = (RegistryMemory::of(state), clients.clock.now());
-        let (mut memory, registry) = (stored.clone(), clients.registry_apart(TIMEOUT));
-        memory.images.retain(|_, it| {
-            now - it.at < if it.exists { REMEMBERED_FOR } else { ABSENCE_REMEMBERED_FOR }
+impl Inquiry {
+    pub fn begin(clients: &Clients<'_>, state: &StateDir) -> Inquiry {
+        let (stored, began) = (RegistryMemory::of(state), clients.clock.now());
+        let fresh = stored.images.iter().filter(|(_, it)| {
+            began - it.at < if it.exists { REMEMBERED_FOR } else { ABSENCE_REMEMBERED_FOR }
         });
-        memory.resting_until.retain(|name, until| {
-            let rest = (*until - now).to_std().ok().filter(|it| *it <= REST_MAX);
-            rest.inspect(|rest| registry.skip_rate_limited(name, *rest)).is_some()
+        let seen = Mutex::new(fresh.map(|(key, it)| (key.clone(), Ok(it.clone()))).collect());
+        let rests = stored.resting_until.iter().filter_map(|(name, until)| {
+            Some((name.clone(), (*until - began).to_std().ok().filter(|it| *it <= REST_MAX)?))
         });
-        Inquiry { clients, registry, stored, memory, seen: BTreeMap::new(), n_hub_manifests: 0 }
+        let patience = Arc::new(Patience::new(clients.cancel.clone(), rests));
+        let registry = clients.registry_apart(TIMEOUT).with_patience(Arc::clone(&patience));
+        let engine = clients.engine().ok().cloned();
+        let architecture =
+            engine.as_ref().and_then(|it| it.architecture().ok()).unwrap_or_default();
+        let platform = clients.info().map(|info| info.platform.of_engine(&architecture));
+        let platform =
+            platform.unwrap_or_else(|| Platform::from_machine("linux", std::env::consts::ARCH));
+        let n_hub_manifests = AtomicUsize::new(0);
+        Inquiry { registry, patience, engine, platform, began, stored, seen, n_hub_manifests }
     }
 
     /// Stores what the next check need not ask, and whom it must not.
-    pub fn remember(mut self, state: &StateDir) {
-        let (now, contacts) = (self.clients.clock.now(), self.registry.take_contacts());
-        for contact in contacts {
-            let until = contact.retry_after.map(|rest| now + rest.min(REST_MAX));
-            self.memory.resting_until.extend(until.map(|until| (contact.registry, until)));
-        }
-        if self.memory != self.stored
-            && let Err(problem) = self.memory.store(state)
+    pub fn remember(self, state: &StateDir, now: DateTime<Utc>) {
+        let mut memory = RegistryMemory::default();
+        let rests = self.patience.rests().into_iter();
+        memory.resting_until.extend(rests.map(|(name, rest)| (name, now + rest)));
+        let is_of_hub = |key: &str| {
+            let image = Reference::parse(key.split(' ').next().unwrap_or_default());
+            image.is_ok_and(|it| it.named().is_some_and(|it| it.registry() == HUB))
+        };
+        let seen = std::mem::take(&mut *locked(&self.seen)).into_iter();
+        let of_hub = seen.filter(|(key, _)| is_of_hub(key));
+        memory.images.extend(of_hub.filter_map(|(key, answer)| Some((key, answer.ok()?))));
+        if memory != self.stored
+            && let Err(problem) = memory.store(state)
         {
             log::warn!("the next check has to ask the registries again: {problem}");
         }
     }
 
     /// Completes the `entry` of a `pin` that has seen the whole list of its repository.
-    pub fn judge(&mut self, pin: &Pin, entry: &mut TagEntry) {
+    pub fn judge(&self, pin: &Pin, entry: &mut TagEntry) {
         let successors = &pin.successors;
         let [beyond, within] =
             [&successors.beyond_major, &successors.within_major].map(|it| self.winner(pin, it));
+        // Another variant may be of an older version.
+        let is_outdone = |it: &Winner<'_>| {
+            within.as_ref().is_some_and(|within| successors.is_newer(within.tag, it.tag))
+        };
+        let beyond = beyond.filter(|it| !is_outdone(it));
         let Some(newest) = beyond.as_ref().or(within.as_ref()) else {
             if successors.beyond_major.is_cut || successors.within_major.is_cut {
-                entry.reason =
-                    Some("its many newest tags are stale or for other platforms".to_owned());
+                entry.reason = Some(
+                    "its many newest tags are stale, unreleased or for other platforms".to_owned(),
+                );
             } else if !successors.is_listed {
                 entry.reason =
                     Some("the registry's list lacks this tag, and may lack others".to_owned());
@@ -102,7 +126,7 @@ impl<'c> Inquiry<'c> {
         entry.releases = newest.releases.clone().or_else(|| self.local(&pin.image)?.releases);
     }
 
-    fn winner<'p>(&mut self, pin: &Pin, candidates: &'p Candidates) -> Option<Winner<'p>> {
+    fn winner<'p>(&self, pin: &Pin, candidates: &'p Candidates) -> Option<Winner<'p>> {
         candidates.newest_first().find_map(|tag| {
             let seen = match self.look_at(&pin.image.with_tag(tag), pin) {
                 Ok(seen) => Some(seen).filter(|it| it.exists)?,
@@ -120,9 +144,8 @@ impl<'c> Inquiry<'c> {
     }
 
     /// Git's image is looked at only for a `successor` that is old enough to be stale.
-    fn is_stale(&mut self, successor: &SeenImage, pin: &Pin) -> Result<bool, String> {
-        let now = self.clients.clock.now();
-        let Some(built) = successor.built.filter(|it| now - *it > STALE_AFTER) else {
+    fn is_stale(&self, successor: &SeenImage, pin: &Pin) -> Result<bool, String> {
+        let Some(built) = successor.built.filter(|it| self.began - *it > STALE_AFTER) else {
             return Ok(false);
         };
         let own = match self.local(&pin.image) {
@@ -134,26 +157,21 @@ impl<'c> Inquiry<'c> {
 
     /// The same facts of an image that the engine has.
     fn local(&self, image: &Named) -> Option<SeenImage> {
-        let found = self.clients.observed_image(&Reference::Named(image.clone())).ok()??;
+        let found = self.engine.as_ref()?.image(&Reference::Named(image.clone())).ok()??;
         Some(self.seen_as(image, Some(ImageFacts { created: found.created, labels: found.labels })))
     }
 
-    fn look_at(&mut self, image: &Named, pin: &Pin) -> Result<SeenImage, String> {
-        let of_engine = || self.clients.info().map(|info| info.platform.clone());
-        let platform = pin.platform.clone().or_else(of_engine);
-        let platform =
-            platform.unwrap_or_else(|| Platform::from_machine("linux", std::env::consts::ARCH));
-        let key = format!("{image} {}/{}", platform.os, platform.architecture);
-        if let Some(known) = self.memory.images.get(&key) {
-            return Ok(known.clone());
-        }
-        if let Some(known) = self.seen.get(&key) {
+    fn look_at(&self, image: &Named, pin: &Pin) -> Result<SeenImage, String> {
+        let platform = pin.platform.as_ref().unwrap_or(&self.platform);
+        let Platform { os, architecture, variant } = platform;
+        let variant = variant.iter().filter(|_| architecture == "arm").map(|it| format!("/{it}"));
+        let key = format!("{image} {os}/{architecture}{}", String::from_iter(variant));
+        if let Some(known) = locked(&self.seen).get(&key) {
             return known.clone();
         }
-        let is_of_hub = image.registry() == HUB;
-        let presence = self.registry.presence(image, &platform, &mut || {
-            self.n_hub_manifests += usize::from(is_of_hub);
-            !is_of_hub || self.n_hub_manifests <= HUB_MANIFESTS_MAX
+        let presence = self.registry.presence(image, platform, &mut || {
+            image.registry() != HUB
+                || self.n_hub_manifests.fetch_add(1, Ordering::Relaxed) < HUB_MANIFESTS_MAX
         });
         let answer = match presence {
             Ok(Presence::Present(facts)) => Ok(self.seen_as(image, Some(facts))),
@@ -163,17 +181,15 @@ impl<'c> Inquiry<'c> {
             )),
             Err(error) => Err(error.to_string()),
         };
-        if let (true, Ok(seen)) = (is_of_hub, &answer) {
-            self.memory.images.insert(key.clone(), seen.clone());
-        }
-        self.seen.insert(key, answer.clone());
+        locked(&self.seen).insert(key, answer.clone());
         answer
     }
 
     fn seen_as(&self, image: &Named, facts: Option<ImageFacts>) -> SeenImage {
-        let (at, exists) = (self.clients.clock.now(), facts.is_some());
+        let (at, is_present) = (self.began, facts.is_some());
         let ImageFacts { created, labels } = facts.unwrap_or_default();
         let claims = Claims::read(&image.to_string(), &labels, &[]);
+        let exists = is_present && !claims.hides_pre_release(image.tag().unwrap_or_default());
         let is_real =
             |built: &DateTime<Utc>| built.year() >= FIRST_YEAR && *built <= at + TimeDelta::days(1);
         let releases = claims.after(Claims::default()).and_then(|it| it.releases);

@@ -41,6 +41,23 @@ impl Platform {
         [self.architecture.as_str(), smaller].contains(&architecture)
     }
 
+    /// The same for one `variant` of it. An arm processor runs none that is newer than its own.
+    pub fn runs_variant(&self, architecture: &str, variant: &str) -> bool {
+        let own = self.variant.as_deref().filter(|_| self.architecture == "arm");
+        self.runs(architecture) && own.is_none_or(|own| variant <= own)
+    }
+
+    /// The platform of an engine that was built for an `architecture`, on a kernel with this platform. A
+    /// Raspberry Pi with a 32-bit system has a 64-bit kernel.
+    #[must_use]
+    pub fn of_engine(&self, architecture: &str) -> Platform {
+        match (self.architecture.as_str(), architecture) {
+            ("arm64", "arm") => Platform::from_machine(&self.os, "armv8l"),
+            ("amd64", "386") => Platform::from_machine(&self.os, "i686"),
+            _ => self.clone(),
+        }
+    }
+
     /// Reads compose's `platform:`, in the spellings that containerd's `platforms.Parse` takes.
     pub fn parse(text: &str) -> Option<Platform> {
         let text = text.to_lowercase();
