@@ -86,11 +86,22 @@ pub(super) const IGNORED_FINDINGS: &[&str] = &[
 ];
 
 /// The commands that change the repository, and lock parts of it meanwhile.
-const CHANGING: &[&str] =
-    &["fetch", "checkout", "read-tree", "repack", "rm", "update-index", "update-ref"];
+const CHANGING: &[&str] = &[
+    "fetch",
+    "checkout",
+    "checkout-index",
+    "read-tree",
+    "repack",
+    "rm",
+    "update-index",
+    "update-ref",
+];
+
+/// The commands that talk to a server.
+const CONTACTING: &[&str] = &["clone", "fetch", "lfs", "ls-remote"];
 
 /// The commands that write files as git checks them out.
-const FILLING: &[&str] = &["cat-file", "checkout"];
+const FILLING: &[&str] = &["cat-file", "checkout", "checkout-index"];
 
 /// The commands that read objects and write none.
 const READING: &[&str] =
@@ -388,11 +399,17 @@ pub(super) fn exec_problem(error: &ExecError, verb: &str) -> Problem {
             "git is not installed",
             "install it (`apt install git`)",
         ),
-        ExecError::Deadline(..) => Problem::setup(
-            Cause::GitTimeout,
-            what,
-            "check the network and the git server, or raise timeouts.git",
-        ),
+        ExecError::Deadline(..) => {
+            let suspects = match CONTACTING.contains(&verb) {
+                true => "the network and the git server",
+                false => "the load and the disk of this host, and git's filters",
+            };
+            Problem::setup(
+                Cause::GitTimeout,
+                what,
+                format!("check {suspects}, or raise timeouts.git"),
+            )
+        }
         ExecError::Io(..) => Problem::setup(
             Cause::GitFailed,
             what,

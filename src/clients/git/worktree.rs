@@ -1,5 +1,6 @@
 //! The working tree: how it differs from a commit, and moving it to another without losing local work.
 
+mod bulk;
 pub mod checkout;
 mod closed_files;
 pub mod comparison;
@@ -10,6 +11,7 @@ pub mod fingerprint;
 pub mod in_the_way;
 pub mod index;
 pub mod lfs;
+mod memo;
 pub(super) mod moves;
 pub(super) mod ownership;
 pub mod partial_checkout;

@@ -204,7 +204,8 @@ pub(super) fn of_open(
 /// The title of a failure of the host, where "failed" would blame renew.
 pub(super) fn of_host(cause: &Cause) -> Option<&'static str> {
     match cause {
-        Cause::GitFetch | Cause::GitTimeout => Some("cannot fetch from the git server"),
+        Cause::GitFetch => Some("cannot fetch from the git server"),
+        Cause::GitTimeout => Some("gets no answer from git in time"),
         Cause::EngineNotRunning | Cause::EngineDenied => Some("cannot reach docker"),
         _ => None,
     }

@@ -6,7 +6,7 @@
 
 use renew_base::sys::time::clock::Clock;
 use renew_clients::git;
-use renew_clients::git::worktree::fingerprint;
+use renew_clients::git::worktree::{fingerprint, status};
 use renew_clients::git::{Commit, Git, TreePosition};
 use renew_core::config::Config;
 use renew_core::state::StateDir;
@@ -25,8 +25,9 @@ pub fn position(config: &Config, state: &StateDir, git: &Git<'_>) -> Option<Tree
     let is_untouched = clean_tree::load(state, &head.id).is_some_and(|clean| {
         fingerprint::take(git, remote, branch, &head, &clean.paths) == clean.fingerprint
     });
-    let is_clean =
-        is_untouched || git::worktree::status::settled_commit(git, remote, branch)? == head.id;
+    let is_clean = is_untouched
+        || !status::is_far_from(git, &head.id)
+            && status::settled_commit(git, remote, branch)? == head.id;
     is_clean.then(|| at(head, branch))
 }
 

@@ -12,6 +12,7 @@ mod interrupted_checkout;
 mod layouts;
 mod local_work;
 mod locks;
+mod many_files;
 mod ownership;
 mod partial_clones;
 mod position;

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use super::filtered::{self, LfsFilter};
@@ -11,10 +10,10 @@ use super::index::{self, push_entry};
 use super::moves::{Move, Moves, Written, movable};
 use super::ownership::Ownerships;
 use super::stash::{self, SavedWork};
-use super::{differences, in_the_way, partial_checkout, sparse};
+use super::{bulk, differences, in_the_way, partial_checkout, sparse};
 use crate::git::flush;
 use crate::git::handle::Git;
-use crate::git::objects::{Blob, Commit, EMPTY_TREES, SUBMODULE, attributes};
+use crate::git::objects::{Blob, Commit, SUBMODULE, attributes};
 use crate::git::submodules::connected::StoreLink;
 use crate::git::submodules::updates::SubmoduleUpdate;
 use crate::git::submodules::{connected, gitmodules, updates};
@@ -143,26 +142,28 @@ fn check_out(git: &Git<'_>, moving: &[&Move], target: &Commit) -> Result<(), Pro
             continue;
         }
         let is_attributes = Path::new(&change.name).ends_with(attributes::FILE);
-        let feed = if is_attributes { &mut attribute_files } else { &mut others };
-        feed.extend_from_slice(change.name.as_bytes());
-        feed.push(0);
+        if is_attributes { &mut attribute_files } else { &mut others }.push(*change);
     }
-    let args = [
-        "checkout",
-        "--quiet",
-        "--no-overlay",
-        "--ignore-skip-worktree-bits",
-        "--pathspec-from-file=-",
-        "--pathspec-file-nul",
-        &target.id,
-    ];
     index::update(git, linked)?;
     // A checkout of paths converts them by the attribute files that it finds on disk.
-    for feed in [attribute_files, others].into_iter().filter(|feed| !feed.is_empty()) {
-        let names = feed.split(|byte| *byte == 0).map(OsStr::from_bytes);
+    for changes in [attribute_files, others].into_iter().filter(|it| !it.is_empty()) {
+        let names = changes.iter().map(|change| change.name.as_os_str());
         let ownerships = Ownerships::note(git, names.clone());
         partial_checkout::mark_started(git, target);
-        git.check_with_input(&args, Some(feed.clone()))?;
+        if changes.len() > bulk::PATHSPECS_MAX {
+            bulk::check_out(git, &changes, target)?;
+        } else {
+            let args = [
+                "checkout",
+                "--quiet",
+                "--no-overlay",
+                "--ignore-skip-worktree-bits",
+                "--pathspec-from-file=-",
+                "--pathspec-file-nul",
+                &target.id,
+            ];
+            git.check_with_input(&args, Some(index::names_feed(names.clone())))?;
+        }
         ownerships.give_back(git);
         flush::files(git, &Vec::from_iter(names.map(Path::new)))?;
         partial_checkout::mark_finished(git);
@@ -224,8 +225,7 @@ fn clear_submodule(
                 clear_submodule(&module, &path, &store, save_as)?;
             }
         }
-        let empty = EMPTY_TREES.iter().find(|tree| tree.len() == id.len());
-        module.check(&["read-tree", "--reset", "-u", empty.unwrap_or(&EMPTY_TREES[0])])?;
+        index::remove_all_files(&module, &head)?;
     }
     connected::disconnect(git, path, store)
 }

@@ -1,11 +1,14 @@
 //! Finds the paths in which the working tree differs from a commit. Compares content, not times,
-//! and changes nothing, not even the index.
+//! and changes nothing in the repository, not even the index.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
+use serde::{Deserialize, Serialize};
+
 use super::index::IndexEntries;
+use super::memo::{self, Memo};
 use super::moves::Move;
 use super::worktree_hash::{self, DiskHash};
 use super::{index, sparse};
@@ -18,6 +21,17 @@ use renew_base::sys::disk::files::Need;
 /// Up to this size, reading a file is about as cheap as asking git for its former size.
 const LARGE_BYTES: u64 = 1 << 20;
 
+/// What a look at the disk says of one path that git has listed.
+#[derive(Serialize, Deserialize)]
+enum OnDisk {
+    Hashed(DiskHash),
+    /// See [`grown`].
+    Grown,
+    /// See [`left_out`].
+    LeftOut,
+    Unread,
+}
+
 /// Lists the tracked paths in which the working tree differs from `target`. Costs one git process
 /// if there are none.
 ///
@@ -26,6 +40,9 @@ const LARGE_BYTES: u64 = 1 << 20;
 pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
     let raw = raw_diff(git, &[&target.id])?;
     let submodules = gitmodules::followed_paths(git);
+    if raw.is_empty() {
+        memo::forget(git, target);
+    }
     if raw.is_empty() && submodules.is_empty() {
         return Ok(Vec::new());
     }
@@ -35,22 +52,15 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
     if let Some(name) = &index.conflict {
         return Err(unmerged(git, name));
     }
-    // Git also lists files that were only touched or copied with the tree, so hash them.
-    let mut doubtful = Vec::new();
-    for line in &raw {
-        let Some(blob) = &line.old else { continue };
-        if is_zero(&line.new.oid) && blob.mode != SUBMODULE {
-            doubtful.push((line.name.as_os_str(), blob));
-        }
-    }
-    let grown = grown(git, &doubtful, &index)?;
-    doubtful.retain(|(name, _)| !grown.contains(name));
-    let disk = worktree_hash::hash_paths(git, &doubtful)?;
-    let left_out = left_out(git, &raw)?;
+    let memo = Memo::of(git, target, "differences", raw.iter().map(|line| line.name.as_os_str()));
+    let recalled = memo.as_ref().and_then(Memo::recall::<Vec<OnDisk>>);
+    let is_recalled = recalled.is_some();
+    let disk = recalled.map_or_else(|| look_at_disk(git, &raw, &index), Ok)?;
     let mut moves = Vec::new();
-    for line in &raw {
-        let (indexed, on_disk) = (index.paths.get(&line.name), disk.get(line.name.as_os_str()));
-        let is_left_out = left_out.contains(&line.name);
+    for (line, found) in raw.iter().zip(&disk) {
+        let (indexed, is_left_out) =
+            (index.paths.get(&line.name), matches!(found, OnDisk::LeftOut));
+        let on_disk = if let OnDisk::Hashed(hash) = found { Some(hash) } else { None };
         let in_place = is_left_out || is_in_place(git, line, on_disk);
         if in_place && !is_left_out && indexed == line.old.as_ref() {
             continue;
@@ -66,12 +76,16 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             is_denied: false,
             is_formerly_tracked: false,
             is_touched: is_zero(&line.new.oid),
-            has_grown: grown.contains(line.name.as_os_str()),
+            has_grown: matches!(found, OnDisk::Grown),
             written: None,
             last_put: None,
         });
     }
-    mark_denied(git, &mut moves);
+    if !is_recalled {
+        mark_denied(git, &mut moves);
+        // A denial may end without a trace in the metadata, as by a remount.
+        memo.filter(|_| moves.iter().all(|it| !it.is_denied)).inspect(|memo| memo.keep(&disk));
+    }
     for name in submodules.into_iter().filter(|name| raw.iter().all(|l| l.name != *name)) {
         let Some(change) = of_submodule(git, name, &index) else { continue };
         // A submodule whose commit is not available cannot move.
@@ -80,6 +94,31 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
         }
     }
     Ok(moves)
+}
+
+/// Git also lists files that were only touched or copied with the tree, so they are hashed.
+fn look_at_disk(
+    git: &Git<'_>,
+    raw: &[RawLine],
+    index: &IndexEntries,
+) -> Result<Vec<OnDisk>, Problem> {
+    let mut doubtful = Vec::new();
+    for line in raw {
+        let Some(blob) = &line.old else { continue };
+        if is_zero(&line.new.oid) && blob.mode != SUBMODULE {
+            doubtful.push((line.name.as_os_str(), blob));
+        }
+    }
+    let grown = grown(git, &doubtful, index)?;
+    doubtful.retain(|(name, _)| !grown.contains(name));
+    let (mut hashes, left_out) = (worktree_hash::hash_paths(git, &doubtful)?, left_out(git, raw)?);
+    let of_line = |RawLine { name, .. }: &RawLine| match hashes.remove(name.as_os_str()) {
+        Some(hash) => OnDisk::Hashed(hash),
+        None if grown.contains(name.as_os_str()) => OnDisk::Grown,
+        None if left_out.contains(name) => OnDisk::LeftOut,
+        None => OnDisk::Unread,
+    };
+    Ok(raw.iter().map(of_line).collect())
 }
 
 /// Returns true if git sees no difference from `target` at or below these paths. That takes one process, however

@@ -1,11 +1,11 @@
-//! Reads and writes entries of the index. Never touches the working tree.
+//! Reads and writes entries of the index. Only `remove_all_files` touches the working tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
 use crate::git::handle::Git;
-use crate::git::objects::Blob;
+use crate::git::objects::{Blob, Commit, EMPTY_TREES};
 use renew_base::problem::Problem;
 
 /// The most paths in one command, because arguments have a limit.
@@ -35,9 +35,13 @@ pub(super) fn checked_out<'n>(
     names: impl Iterator<Item = &'n OsStr>,
 ) -> Result<BTreeMap<OsString, u64>, Problem> {
     let mut sizes = BTreeMap::new();
-    for chunk in Vec::from_iter(names).chunks(PATHS_MAX) {
-        let fixed = ["ls-files", "--debug", "-z", "--"].map(OsStr::new);
-        sizes.extend(parse_sizes(&git.check(&[&fixed, chunk].concat())?.stdout));
+    let names = BTreeSet::from_iter(names);
+    if !names.is_empty() {
+        // Git would compare each of many paths with each entry, so it lists all instead.
+        let paths = names.iter().copied().filter(|_| names.len() <= PATHS_MAX);
+        let args = ["ls-files", "--debug", "-z", "--"].map(OsStr::new).into_iter().chain(paths);
+        sizes = parse_sizes(&git.check(&Vec::from_iter(args))?.stdout);
+        sizes.retain(|name, _| names.contains(name.as_os_str()));
     }
     Ok(sizes)
 }
@@ -68,6 +72,18 @@ pub(super) fn push_entry(feed: &mut Vec<u8>, mode: &str, oid: &str, name: &OsStr
     feed.extend_from_slice(format!("{mode} {oid}\t").as_bytes());
     feed.extend_from_slice(name.as_bytes());
     feed.push(0);
+}
+
+/// The input of a command that takes names with `-z`.
+pub(super) fn names_feed<'n>(names: impl Iterator<Item = &'n OsStr>) -> Vec<u8> {
+    names.flat_map(|name| name.as_bytes().iter().copied().chain([0])).collect()
+}
+
+/// Empties the index, and deletes its files with the folders that become empty. The `commit` only tells the
+/// object format.
+pub(super) fn remove_all_files(git: &Git<'_>, commit: &Commit) -> Result<(), Problem> {
+    let empty = EMPTY_TREES.iter().find(|tree| tree.len() == commit.id.len());
+    git.check(&["read-tree", "--reset", "-u", empty.unwrap_or(&EMPTY_TREES[0])]).map(drop)
 }
 
 /// Records of `<mode> <oid> <stage>\t<path>\0`; every stage but 0 is a side of a conflict.

@@ -18,6 +18,12 @@ const STATUS: [&str; 8] = [
     "--ignore-submodules=dirty",
 ];
 
+/// Returns true if the tree is hardly settled at a `commit`, and [`settled_commit`] would read many files to
+/// find that out.
+pub fn is_far_from(git: &Git<'_>, commit: &str) -> bool {
+    super::memo::exists_for(git, commit)
+}
+
 /// Returns the id of HEAD if `branch` is checked out and the index, the files and the
 /// remote-tracking branch all match it. Returns `None` otherwise, and in any doubt.
 pub fn settled_commit(git: &Git<'_>, remote: &str, branch: &str) -> Option<String> {

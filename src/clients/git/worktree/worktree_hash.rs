@@ -25,11 +25,12 @@ enum HashMode {
 }
 
 /// The hash of a file or link in the working tree.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(in crate::git) struct DiskHash {
     /// Object id of its content.
     pub(in crate::git) oid: String,
     /// The file's stamp from before it was read; `None` if it had only just been written.
+    #[serde(skip)]
     stamp: Option<Stamp>,
 }
 

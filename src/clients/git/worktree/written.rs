@@ -1,5 +1,5 @@
 //! Finds the tracked files that have been written on this host, and says how each stands to a commit.
-//! Changes nothing.
+//! Changes nothing in the repository.
 //!
 //! Suppose that git has an empty `acme.json`, and that a proxy has stored its certificates there. Two
 //! questions decide what becomes of that file.
@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 
 use super::differences::parse_raw;
+use super::memo::Memo;
 use super::moves::{Move, Written};
 use super::{index, torn, untracking, worktree_hash};
 use crate::git::handle::Git;
@@ -83,6 +84,15 @@ pub fn find(
     differences: &[Move],
     released: &Released,
 ) -> Result<BTreeMap<String, (Written, Blob)>, Problem> {
+    let mut question = format!("written {}", String::from_iter(released.commits.iter().cloned()));
+    question.extend(
+        released.mounts.iter().map(|(path, id)| format!("\0{path}\0{} {}", id.oid, id.is_program)),
+    );
+    // Only the answer that none is written is kept.
+    let memo = Memo::of(git, target, &question, suspects.iter().map(|it| it.name.as_os_str()));
+    if let Some(()) = memo.as_ref().and_then(Memo::recall) {
+        return Ok(BTreeMap::new());
+    }
     let checked_out = index::checked_out(git, suspects.iter().map(|it| it.name.as_os_str()))?;
     let released_versions = released_versions(git, suspects, released)?;
     let history = History { git, target, released_versions };
@@ -115,6 +125,7 @@ pub fn find(
         };
         found.insert(change.path.clone(), (written, last_put.clone()));
     }
+    memo.filter(|_| found.is_empty()).inspect(|memo| memo.keep(&()));
     Ok(found)
 }
 
