@@ -10,11 +10,14 @@ use std::path::{Path, PathBuf};
 
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets;
+use renew_base::text::dockerignore::Certain;
 use renew_clients::docker::compose::Scope;
 use renew_clients::docker::dockerfile::Dockerfile;
 use renew_clients::docker::own_container::require_sight;
 use renew_core::config::Service;
-use renew_stacks::model::build::{BuildContext, CONTEXT, DOCKERFILE, OWN_IGNORE, context_part};
+use renew_stacks::model::build::{
+    BuildContext, CONTEXT, CONTEXT_IGNORE, DOCKERFILE, OWN_IGNORE, context_part,
+};
 use renew_stacks::model::variables;
 use renew_stacks::resolve::export::selection::FILE_BYTES_MAX;
 use renew_stacks::resolve::inputs::mounted::in_tree;
@@ -58,7 +61,8 @@ impl Workspace<'_> {
         let Source { key, stack, recipe, .. } = self.source;
         // The recipe lists the paths in git that the build reads, such as its context and
         // Dockerfile.
-        let mut paths: BTreeSet<String> = recipe.paths.values().cloned().collect();
+        let others = recipe.paths.iter().filter(|(part, _)| *part != CONTEXT);
+        let mut paths: BTreeSet<String> = others.map(|(_, path)| path.clone()).collect();
         let mut build = self.section()?;
         let export = self.resolver.export()?;
         // A secret that is in git is read from the copy too.
@@ -68,7 +72,7 @@ impl Workspace<'_> {
             paths.insert(path);
             Some(place)
         });
-        clean_copy::write(self.resolver, &paths, &root_in(self.folder))?;
+        self.write_sources(&paths)?;
         // The secrets of the stack are registered, so that they are hidden in the output of the
         // build.
         secrets::know(of_stack(stack, self.resolver.git().top(), &root_in(self.folder)));
@@ -86,6 +90,30 @@ impl Workspace<'_> {
             variables,
             ..Scope::default()
         })
+    }
+
+    /// Writes the context and the `others` paths of the commit. A file is left out if only the context has
+    /// it, and every builder would ignore it there. Only one of them reads the Dockerfile's own ignore file.
+    fn write_sources(&self, others: &BTreeSet<String>) -> Result<(), Problem> {
+        let (resolver, paths) = (self.resolver, &self.source.recipe.paths);
+        let ignore_files =
+            paths.get(CONTEXT_IGNORE).map(|usual| [Some(usual), paths.get(OWN_IGNORE)]);
+        let mut texts = Vec::new();
+        for path in ignore_files.into_iter().flatten().flatten() {
+            let export = resolver.export()?;
+            export.provide(resolver.git(), &[resolver.git().top().join(path)])?;
+            texts.push(text_or_empty(&export.root().join(path), FILE_BYTES_MAX));
+        }
+        let rules = Vec::from_iter(texts.iter().map(|text| Certain::read(text)));
+        let context = paths.get(CONTEXT);
+        let is_ignored = |path: &str| {
+            let inside = context.and_then(|it| Path::new(path).strip_prefix(it).ok()?.to_str());
+            !rules.is_empty()
+                && inside.is_some_and(|inside| rules.iter().all(|it| it.excludes(inside)))
+                && !others.iter().any(|other| Path::new(path).starts_with(other))
+        };
+        let all = others.iter().chain(context).cloned().collect();
+        clean_copy::write(resolver, &all, &is_ignored, &root_in(self.folder))
     }
 
     /// The `build:` section with the paths of this folder.

@@ -10,7 +10,8 @@ use super::Resolver;
 use renew_base::problem::Problem;
 use renew_clients::git::objects::write_out::write_out;
 
-/// Writes everything at and below `paths` into the new folder `root`.
+/// Writes everything at and below `paths` into the new folder `root`, without the files that
+/// are `unused`.
 ///
 /// # Errors
 /// Fails if a submodule, a large file or a filter is not available, or the folder cannot be
@@ -18,6 +19,7 @@ use renew_clients::git::objects::write_out::write_out;
 pub fn write(
     resolver: &Resolver<'_>,
     paths: &BTreeSet<String>,
+    unused: &dyn Fn(&str) -> bool,
     root: &Path,
 ) -> Result<(), Problem> {
     let (git, export) = (resolver.git, resolver.export()?);
@@ -27,5 +29,5 @@ pub fn write(
         if paths.contains("") { export.top_level() } else { Vec::from_iter(paths.clone()) };
     let remote = resolver.repository.map(|repository| repository.remote);
     resolver.with_repair(&mut || export.prepare_mounts(git, remote, checked.iter()))?;
-    write_out(git, resolver.tree(), export.listing(), paths, root)
+    write_out(git, resolver.tree(), export.listing(), paths, unused, root)
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::{Parser, folder, seen, text};
 use renew_base::sys::exec::{Done, Exec, ExecError, Exit, Job};
 use renew_base::sys::sha256::sha256;
+use renew_base::text::dockerignore;
 use renew_base::text::dotenv::{Assignment, assignments};
 use renew_clients::docker::context::current;
 use renew_clients::docker::credentials::{Credentials, Keychain};
@@ -30,6 +31,13 @@ pub(crate) const PARSERS: &[Parser] = &[
         words: &["FROM ", " AS a\n", "ARG A=", "${A:-", "COPY --from=", "\\\n", "RUN <<END\n"],
         pace_us: 10,
         read: dockerfile,
+    },
+    Parser {
+        name: "dockerignore",
+        sources: &["base/text/dockerignore.rs"],
+        words: &["\n!", "**/", "/**", "*", "[a-z]", "\n#", "../", "docs/"],
+        pace_us: 10,
+        read: ignore_rules,
     },
     Parser {
         name: "image-name",
@@ -125,4 +133,14 @@ fn dockerfile(input: &[u8]) -> Option<u64> {
     let bases = file.bases(None);
     let others = bases.iter().flatten().map(|base| ((*base).to_owned(), "other".to_owned()));
     seen(&(file.with_bases(&others.collect()), &bases))
+}
+
+/// A path, and then rules: what is certainly excluded is also excluded by the last rule that matches.
+fn ignore_rules(input: &[u8]) -> Option<u64> {
+    let text = text(input);
+    let (path, rules) = text.split_once('\n')?;
+    let found =
+        (dockerignore::Certain::read(rules).excludes(path), dockerignore::excludes(rules, path));
+    assert_ne!(found, (true, false));
+    seen(&found)
 }

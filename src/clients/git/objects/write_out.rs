@@ -20,7 +20,7 @@ use renew_base::sys::exec::Redirect;
 const IN_MEMORY_BYTES_MAX: u64 = 4 << 20;
 
 /// Writes everything at and below `paths` of a tree into the new folder `root`. Leaves out what a
-/// sparse checkout does.
+/// sparse checkout does, and each regular file that `is_unused`.
 ///
 /// # Errors
 /// Fails if git cannot read or convert a file, or the folder cannot be written.
@@ -29,6 +29,7 @@ pub fn write_out(
     tree: &str,
     listing: &Listing,
     paths: &BTreeSet<String>,
+    is_unused: &dyn Fn(&str) -> bool,
     root: &Path,
 ) -> Result<(), Problem> {
     let unwritable = |cause: io::Error| {
@@ -40,8 +41,9 @@ pub fn write_out(
     let of_kind = |kinds: &[EntryKind]| -> Vec<TreeEntry<'_>> {
         entries.iter().copied().filter(|entry| kinds.contains(&entry.kind)).collect()
     };
-    let (folders, files) =
+    let (folders, mut files) =
         (of_kind(&[EntryKind::Folder]), of_kind(&[EntryKind::File, EntryKind::Program]));
+    files.retain(|file| !is_unused(file.path));
     folders.iter().try_for_each(|it| beneath.folder(it.path.as_ref())).map_err(unwritable)?;
 
     let attributes = Attributes::of(git, tree, files.iter().map(|it| it.path.as_ref()).collect())?;
