@@ -189,6 +189,8 @@ impl<'a> Scripts<'a> {
             let resolution = format!("correct {setting}, or push the file");
             return fail(Cause::ScriptMissing, "is not there", resolution);
         };
+        // Its folder may be a link to the working tree, into which nothing must be written.
+        export.provide(self.cx.git, &[self.cx.git.top().join(&path)])?;
         let place = export.root().join(&path);
         if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
             let resolution = format!("name the file itself in {setting}");

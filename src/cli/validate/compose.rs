@@ -75,7 +75,7 @@ fn check_clone(
     let compose = clients.compose()?;
     let version = compose.version()?;
     let git = git::open(dir, GIT_DEADLINE, clients.exec.as_ref())?;
-    let copy = CloneCopy::of(&git)?;
+    let copy = CloneCopy::of(&git, loaded.map_or("", |it| &it.text))?;
     let loaded = loaded.and_then(|it| moved(it, git.top(), &copy.root));
     let mut checked = Checked::default();
     let (stacks, here) = match &loaded {

@@ -170,7 +170,9 @@ pub fn complete_older_files(
         return Ok(false);
     }
     for (path, content) in &to_put_back {
-        write_into(resolver.whole_export()?.root(), path, content)?;
+        let export = resolver.whole_export()?;
+        export.provide(resolver.git(), &[resolver.git().top().join(path)])?;
+        write_into(export.root(), path, content)?;
     }
     Ok(!to_put_back.is_empty())
 }

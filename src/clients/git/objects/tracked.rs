@@ -1,6 +1,5 @@
 //! The set of tracked paths, including those in submodules. Changes nothing.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -34,6 +33,14 @@ impl Tracked {
         let folder = [path, b"/"].concat();
         self.first_from(path) == Some(path)
             || self.first_from(&folder).is_some_and(|next| next.starts_with(&folder))
+    }
+
+    /// The number of tracked paths in and below a folder.
+    pub fn count_below(&self, folder: &Path) -> usize {
+        let prefix = [folder.as_os_str().as_bytes(), b"/"].concat();
+        let rest =
+            &self.starts[self.starts.partition_point(|start| self.path(*start) < &*prefix)..];
+        rest.partition_point(|start| self.path(*start).starts_with(&prefix))
     }
 
     /// Returns the first path that does not sort before `bound`.
@@ -98,23 +105,24 @@ pub fn untracked(git: &Git<'_>, folder: &str) -> Result<Vec<PathBuf>, Problem> {
 }
 
 /// Lists the files that `git add --all` would leave in the index, and those of checked out submodules.
-pub fn committable(git: &Git<'_>) -> Result<BTreeSet<PathBuf>, Problem> {
-    let text = git.check(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?.stdout;
-    let mut files = BTreeSet::new();
+pub fn committable(git: &Git<'_>) -> Result<Vec<PathBuf>, Problem> {
+    let args = ["ls-files", "-z", "-t", "--cached", "--others", "--exclude-standard"];
+    let (text, mut files) = (git.check(&args)?.stdout, Vec::new());
     // A slash ends the name of a repository that is no submodule.
-    for name in text.split(|byte| *byte == 0).filter(|it| !it.is_empty() && !it.ends_with(b"/")) {
+    for line in text.split(|byte| *byte == 0).filter(|it| !it.ends_with(b"/")) {
+        let [status, _, name @ ..] = line else { continue };
         let file = Path::new(OsStr::from_bytes(name));
         let place = git.top().join(file);
-        if !place.is_symlink() && place.join(".git").exists() {
-            let module = open(&place, git.deadline, git.exec)?;
-            if module.top() == place {
-                files.extend(committable(&module)?.iter().map(|below| file.join(below)));
+        // Git has just seen an untracked file, of which there may be very many.
+        match (*status != b'?').then(|| place.symlink_metadata()) {
+            Some(Err(cause)) if cause.kind() != std::io::ErrorKind::PermissionDenied => {}
+            Some(Ok(meta)) if meta.is_dir() && place.join(".git").exists() => {
+                let module = open(&place, git.deadline, git.exec)?;
+                if module.top() == place {
+                    files.extend(committable(&module)?.iter().map(|below| file.join(below)));
+                }
             }
-        } else if !place
-            .symlink_metadata()
-            .is_err_and(|it| it.kind() != std::io::ErrorKind::PermissionDenied)
-        {
-            files.insert(file.to_owned());
+            Some(_) | None => files.push(file.to_owned()),
         }
     }
     Ok(files)

@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use super::formerly_tracked::HostContent;
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
-use super::{Export, WriteError, is_folder};
+use super::{Export, WriteError, data_folders, is_folder};
 use crate::resolve::spec::StackSpec;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::beneath::Beneath;
@@ -81,8 +81,10 @@ impl Export {
     pub fn widen(&self, git: &Git<'_>, selection: &dyn Fn() -> Selection) -> Result<(), Problem> {
         self.trail.note_all();
         if !self.is_wide.get() {
-            self.write_more(git, &Vec::from_iter(self.listing.entries().filter(is_folder)))?;
-            self.write_selected(git, selection())?;
+            let (folders, others): (Vec<_>, _) =
+                data_folders::link(self, git)?.into_iter().partition(is_folder);
+            self.write_more(git, &folders)?;
+            self.write_selected(git, others, selection())?;
             self.is_wide.set(true);
         }
         Ok(())
@@ -90,8 +92,13 @@ impl Export {
 
     /// Writes all files of a small repository. Of a large one it writes the selected files, adds
     /// the names in them to the `selection`, and repeats that until no further file matches.
-    fn write_selected(&self, git: &Git<'_>, mut selection: Selection) -> Result<(), Problem> {
-        let mut files: Vec<TreeEntry<'_>> = self.listing.entries().filter(is_exportable).collect();
+    fn write_selected(
+        &self,
+        git: &Git<'_>,
+        mut files: Vec<TreeEntry<'_>>,
+        mut selection: Selection,
+    ) -> Result<(), Problem> {
+        files.retain(is_exportable);
         if fits(&files, WHOLE) {
             return self.write_more(git, &files).map(drop);
         }
@@ -148,7 +155,7 @@ impl Export {
     /// # Errors
     /// As [`Export::make`].
     pub fn complete(&self, git: &Git<'_>) -> Result<(), Problem> {
-        self.write_more(git, &Vec::from_iter(self.listing.entries())).map(drop)
+        self.write_more(git, &data_folders::link(self, git)?).map(drop)
     }
 
     /// Writes those of `entries` that are missing, as git would check them out. Returns true if
@@ -190,6 +197,9 @@ impl Export {
         for folder in missing.into_iter().rev() {
             let mut beneath = Beneath::create(&self.root)?;
             let entry = folder.to_str().and_then(|folder| self.listing.entry(folder));
+            if entry.is_some_and(|entry| entry.kind == EntryKind::Folder) {
+                data_folders::unlink(self, folder)?;
+            }
             // An earlier try may have failed halfway.
             if entry.is_some() && self.root.join(folder).symlink_metadata().is_err() {
                 beneath.folder(folder)?;

@@ -2,23 +2,32 @@
 //!
 //! The check has to make up files that only a host has, and must not write them into the user's
 //! clone. Ignored files are left out, so that a local `.env` cannot hide what a commit lacks.
+//!
+//! A large clone is copied in part: its YAML and env files, the few files beside those, and all whose name
+//! occurs in a copied one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::resolve::env_file::BYTES_MAX;
+use crate::resolve::export::selection::{Selection, is_yaml_or_env};
 use crate::stack::encrypted_env;
 use renew_base::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
-use renew_base::sys::disk::fs::{read_bounded, real};
+use renew_base::sys::disk::fs::{read_bounded, real, text_or_empty};
 use renew_base::sys::disk::path::is_yaml;
 use renew_base::sys::disk::temp::TempDir;
 use renew_base::sys::disk::trust::temp_dir;
 use renew_clients::git::Git;
 use renew_clients::git::objects::tracked;
 use renew_core::config::value::name::normalised_project;
+
+/// A clone with more files is copied in part.
+const WHOLE_FILES_MAX: usize = 1000;
+/// A folder with more files holds data, also if it has a YAML file.
+const BESIDE_FILES_MAX: usize = 100;
 
 /// The copy. It is removed on drop.
 pub struct CloneCopy<'a> {
@@ -33,8 +42,8 @@ pub struct CloneCopy<'a> {
 }
 
 impl<'a> CloneCopy<'a> {
-    /// Copies the working tree, without what git ignores and without ciphertext.
-    pub fn of(git: &'a Git<'a>) -> Result<Self, Problem> {
+    /// Copies the working tree, without what git ignores and without ciphertext. The `settings` may name files.
+    pub fn of(git: &'a Git<'a>, settings: &str) -> Result<Self, Problem> {
         let space = TempDir::create_in(&real(&temp_dir())).map_err(unwritable)?;
         let mut root = below(space.path(), git.top());
         // Compose names a project after this folder. If the folder's name gives no valid project
@@ -43,7 +52,7 @@ impl<'a> CloneCopy<'a> {
             root.set_file_name("clone");
         }
         Files::OWN.create_dirs(&root.join(".git")).map_err(unwritable)?;
-        let copy = CloneCopy { git, space, root, files: tracked::committable(git)? };
+        let copy = CloneCopy { git, space, root, files: needed(git, settings)? };
         for file in &copy.files {
             copy.add(file).map_err(unwritable)?;
         }
@@ -117,6 +126,48 @@ impl<'a> CloneCopy<'a> {
         let inside = text.replace(&format!("{}/", self.root.display()), "");
         inside.replace(&*self.space().to_string_lossy(), "")
     }
+}
+
+/// Selects the files to copy.
+fn needed(git: &Git<'_>, settings: &str) -> Result<BTreeSet<PathBuf>, Problem> {
+    let all = tracked::committable(git)?;
+    if all.len() <= WHOLE_FILES_MAX {
+        return Ok(BTreeSet::from_iter(all));
+    }
+    let mut left = Vec::from_iter(all.iter().map(|file| (file.to_string_lossy(), file)));
+    let (mut n_files, mut around_yaml) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
+    for (path, file) in &left {
+        *n_files.entry(folder_of(path)).or_default() += 1;
+        if is_yaml(file) {
+            around_yaml.extend(file.ancestors().skip(1).filter_map(Path::to_str));
+        }
+    }
+    around_yaml.retain(|folder| n_files.get(folder).is_none_or(|n| *n <= BESIDE_FILES_MAX));
+    let (mut selection, mut needed) = (Selection::default(), BTreeSet::new());
+    selection.add_names(settings);
+    loop {
+        let selected = left.extract_if(.., |(path, _)| {
+            is_yaml_or_env(path)
+                || around_yaml.contains(folder_of(path))
+                || selection.includes(path)
+        });
+        let selected = Vec::from_iter(selected.map(|(_, file)| file));
+        if selected.is_empty() {
+            return Ok(needed);
+        }
+        for file in selected {
+            let original = git.top().join(file);
+            selection.add_names(&original.read_link().unwrap_or_default().to_string_lossy());
+            if is_yaml_or_env(&file.to_string_lossy()) {
+                selection.add_names(&text_or_empty(&original, BYTES_MAX));
+            }
+            needed.insert(file.clone());
+        }
+    }
+}
+
+fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// Strips encrypted content from a file, so that an encrypted variable counts as unset. A compose
