@@ -174,6 +174,7 @@ mod git {
     pub mod large_repository;
     pub mod repository;
     pub mod signatures;
+    mod unneeded_input;
     pub mod unreadable_files;
     mod written;
     mod written_cases;

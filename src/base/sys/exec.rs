@@ -16,6 +16,7 @@ use crate::sys::process::pipes::{Pipes, STDOUT_BYTES_MAX};
 
 pub mod attached;
 pub mod background;
+mod data_bound;
 mod deadline;
 pub mod detached;
 pub mod helper;
@@ -177,6 +178,9 @@ impl SystemExec {
             }
         })?;
         let pgid = Pid::from_child(&child);
+        if let Some(Err(cause)) = job.data_bytes_max.map(|bytes| data_bound::set(pgid, bytes)) {
+            log::debug!("{} runs without a bound on its memory: {cause}", job.program.display());
+        }
         if let Some(path) = &job.record {
             ChildRecord::of(pgid).write(path);
         }

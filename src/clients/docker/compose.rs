@@ -1,6 +1,7 @@
 //! Runs the compose plugin directly, to resolve files and apply models. Its exit code and messages
 //! never count as a verdict on containers.
 
+mod bounds;
 mod build;
 mod options;
 mod plugin;
@@ -129,7 +130,7 @@ impl<'a> Compose<'a> {
         deadline: Duration,
     ) -> Result<(Option<Vec<u8>>, String), Problem> {
         let mut done =
-            self.run(&self.scoped(scope, deadline).args(["config", "--format", "json"]))?;
+            self.run_bounded(&self.scoped(scope, deadline).args(["config", "--format", "json"]))?;
         if foreign::compose::cannot_print_ssh_key(&done.complaint()) {
             done = self.config_with_ssh_keys(scope, deadline)?;
         }
@@ -212,20 +213,27 @@ impl<'a> Compose<'a> {
         deadline: Duration,
     ) -> Result<BTreeSet<String>, Problem> {
         let job = self.scoped(scope, deadline).args(["ps", "--all", "--quiet"]);
-        Ok(self.run_config(&job, scope)?.text().lines().map(str::to_owned).collect())
+        Ok(accepted(self.run(&job)?, scope)?.text().lines().map(str::to_owned).collect())
     }
 
     fn run_config(&self, job: &Job, scope: &Scope) -> Result<Done, Problem> {
-        let done = self.run(job)?;
-        if done.ok() {
-            return Ok(done);
-        }
-        Err(unresolved::problem(scope, &done.complaint()))
+        accepted(self.run_bounded(job)?, scope)
     }
 
-    /// Runs compose. Whatever it has printed before a kill says nothing.
+    /// Runs a `job` that only reads files, within the `bounds` for that.
+    fn run_bounded(&self, job: &Job) -> Result<Done, Problem> {
+        let result =
+            self.exec.run(&Job { data_bytes_max: Some(bounds::DATA_BYTES), ..job.clone() });
+        bounds::exceeded(&result).map_or_else(|| self.finish(result), Err)
+    }
+
     fn run(&self, job: &Job) -> Result<Done, Problem> {
-        let mut done = self.exec.run(job).map_err(|error| self.exec_problem(&error))?;
+        self.finish(self.exec.run(job))
+    }
+
+    /// Whatever compose has printed before a kill says nothing.
+    fn finish(&self, result: Result<Done, ExecError>) -> Result<Done, Problem> {
+        let mut done = result.map_err(|error| self.exec_problem(&error))?;
         done.stderr = foreign::compose::without_env_text(&done.complaint()).into_bytes();
         match done.exit {
             Exit::Code(_) if !done.exit.is_kill() => Ok(done),
@@ -292,6 +300,10 @@ impl<'a> Compose<'a> {
             // An `.env` could turn this on, but only the plan may remove containers.
             .env("COMPOSE_REMOVE_ORPHANS", "false")
     }
+}
+
+fn accepted(done: Done, scope: &Scope) -> Result<Done, Problem> {
+    if done.ok() { Ok(done) } else { Err(unresolved::problem(scope, &done.complaint())) }
 }
 
 /// The folder that `~` and `$HOME` mean in a compose file.

@@ -16,8 +16,8 @@ const SERVICES_MAX: usize = 1024;
 /// `compose_answer` if the output is not a model; `compose_config` if it has too many services.
 pub fn read(text: &[u8], rewrite_paths: impl Fn(&str) -> String) -> Result<Value, Problem> {
     let text = std::str::from_utf8(text).map_err(|_| malformed("UTF-8"))?;
-    let model: Value = serde_json::from_str(&rewrite_paths(text))
-        .map_err(|cause| malformed(&format!("JSON: {cause}")))?;
+    let model: Value =
+        serde_json::from_str(&rewrite_paths(text)).map_err(|cause| unreadable(&cause))?;
     if !model.is_object() {
         return Err(malformed("an object"));
     }
@@ -30,6 +30,15 @@ pub fn read(text: &[u8], rewrite_paths: impl Fn(&str) -> String) -> Result<Value
         ));
     }
     Ok(model)
+}
+
+fn unreadable(cause: &serde_json::Error) -> Problem {
+    if !cause.to_string().starts_with("recursion limit") {
+        return malformed(&format!("JSON: {cause}"));
+    }
+    let message =
+        "the compose files have lists or mappings that are nested more than 127 levels deep";
+    Problem::setup(Cause::InputTooLarge, message, "flatten them")
 }
 
 fn malformed(expected: &str) -> Problem {

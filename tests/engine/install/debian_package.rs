@@ -25,17 +25,21 @@ for version in 1 2; do
 done
 "#;
 
-/// Makes the machine a host that has never seen renew, with docker's socket in the usual place.
+/// Makes the machine a host that has never seen renew.
 const PLAIN_HOST: &str = r"
 cd /etc/systemd/system
 rm -r renew.service* multi-user.target.wants/renew.service /usr/local/bin/renew /etc/renew
 rm -f /usr/sbin/policy-rc.d /etc/apt/sources.list /etc/apt/*.d/* /etc/dpkg/dpkg.cfg.d/*
 rm -f /var/lib/man-db/auto-update
-sed -i 's,--host ,--host unix:///run/docker.sock &,' docker.service
-systemctl daemon-reload
-systemctl restart docker
 mkdir -p /srv/gate /srv/apt
 touch /srv/gate/one
+";
+
+/// Gives docker a socket in the usual place.
+pub const USUAL_SOCKET: &str = r"
+sed -i 's,--host ,--host unix:///run/docker.sock &,' /etc/systemd/system/docker.service
+systemctl daemon-reload
+systemctl restart docker
 ";
 
 const SERVE: &str = "busybox httpd -p 127.0.0.1:80 -h /srv/apt";
@@ -94,6 +98,7 @@ fn the_package_installs_upgrades_downgrades_and_purges() {
     let repositories = sandbox.root().join("apt").display().to_string();
     let machine = boot(&sandbox);
     machine.script(PLAIN_HOST);
+    machine.script(USUAL_SOCKET);
     prepare(&sandbox, &machine, STACK);
 
     machine.script(&format!("cp -r {repositories}/1/. /srv/apt; {SERVE}"));

@@ -108,7 +108,7 @@ causes! {
         /// The remote lacks the branch.
         NoSuchBranch = "no_such_branch" in Fetch: "Correct `repo.branch`.";
         /// The remote is unreachable or slow, or the clone's disk is full.
-        GitFetch = "git_fetch", GitTimeout = "git_timeout" in Fetch: "Check the network, raise `timeouts.git`, or free space.";
+        GitFetch = "git_fetch", GitTimeout = "git_timeout" in Fetch: "Check the network or, for a local command, the disk. Raise `timeouts.git`, or free space.";
         /// The remote denies access.
         GitAuth = "git_auth" in Fetch: "Set `repo.ssh_key_file` or `repo.token_file`.";
         /// Another renew is using the repository.
@@ -153,8 +153,8 @@ causes! {
         UnsupportedFilter = "unsupported_filter" in Resolve: "Install its program or key.";
         /// The stack uses a path that the sparse checkout leaves out.
         OutsideSparse = "outside_sparse_checkout" in Resolve: "`git sparse-checkout add PATH`";
-        /// A tracked file that compose reads is over 1 MiB.
-        InputTooLarge = "input_too_large" in Resolve: "Split it, or keep it outside git.";
+        /// A tracked file that compose reads is over 1 MiB, or the files exceed [a bound of their reading](small-hosts.md#memory).
+        InputTooLarge = "input_too_large" in Resolve: "Split it, keep it outside git, or remove what multiplies it.";
         /// The commit adds a path that exists untracked, also one that [had left git](rules/git.md#taking-a-file-out-of-git), or changes [a file that a container has written](rules/git.md#a-file-that-a-container-writes).
         UntrackedInTheWay = "untracked_in_the_way" in Fetch: "Move that file away, or take it out of git. `renew accept` lets git replace a written one.";
         /// The clone lacks the commit.

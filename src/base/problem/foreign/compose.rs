@@ -129,6 +129,12 @@ pub fn without_env_text(output: &str) -> String {
     lines.join("\n")
 }
 
+/// Returns true if Go's runtime has ended compose, as it does when it gets no memory. Only then does the dump
+/// of its threads show the runtime's own functions. The line with the cause comes first, and may be cut off.
+pub fn was_aborted(output: &str) -> bool {
+    output.contains("\nruntime.goexit(")
+}
+
 /// Returns true if an error is about a line of an env file.
 pub fn is_about_env_line(error: &str) -> bool {
     BEFORE_ENV_TEXT.iter().any(|words| error.contains(words))

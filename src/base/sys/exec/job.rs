@@ -68,6 +68,8 @@ pub struct Job {
     pub deadline: Duration,
     /// The sign of progress that prolongs it.
     pub progress: Option<Progress>,
+    /// The most memory that it may allocate for data, as far as such a bound can be set.
+    pub data_bytes_max: Option<u64>,
     /// The time between TERM and KILL.
     pub grace: Duration,
     /// The file that records the running child, so that a later run can end it if renew dies.
@@ -88,6 +90,7 @@ impl Job {
             identity: None,
             deadline,
             progress: None,
+            data_bytes_max: None,
             grace: GRACE,
             record: None,
         }

@@ -428,6 +428,7 @@ impl FileScan<'_> {
         match self.compose.config(&self.scope_of(copy), DEADLINE) {
             Ok((output, _)) => Ok(serde_json::from_slice(&output).unwrap_or_default()),
             Err(problem) if problem.trouble == Trouble::Interrupted => Err(problem),
+            Err(problem) if problem.cause == Cause::InputTooLarge => Err(problem),
             // The error is dropped because it may quote a value of an env file.
             Err(_) => Ok(Value::Null),
         }
