@@ -58,12 +58,14 @@ mod table;
 mod validate;
 #[path = "renew_bench/watch.rs"]
 mod watch;
+#[path = "renew_bench/wide/mod.rs"]
+mod wide;
 
 use table::Table;
 
 type Section = (&'static str, fn(&mut Table));
 
-const SECTIONS: [Section; 19] = [
+const SECTIONS: [Section; 20] = [
     ("schedules", schedules::measure),
     ("validate", validate::measure),
     ("control", control::measure),
@@ -83,6 +85,7 @@ const SECTIONS: [Section; 19] = [
     ("growth", round::growth),
     ("push", push::measure),
     ("snapshot", snapshot::measure),
+    ("wide", wide::measure),
 ];
 
 /// All sections, or those named: `cargo bench -- settled round`.

@@ -13,7 +13,7 @@ pub fn mean(runs: u32, work: &dyn Fn()) -> Duration {
 }
 
 /// Processor time of all children that have ended.
-fn children() -> Duration {
+pub fn children() -> Duration {
     sum("self", &[16, 17])
 }
 
@@ -29,6 +29,16 @@ pub fn engine(socket: &str) -> Pid {
     let text = std::fs::read_to_string("/var/run/docker.pid").unwrap_or_default();
     let of_host = text.trim().parse().ok().and_then(Pid::from_raw);
     of_host.filter(|_| peer.is_init()).unwrap_or(peer)
+}
+
+/// Processor time of the engine, and of every containerd with its shims that have ended.
+pub fn of_engine(socket: &str) -> Duration {
+    let all = std::fs::read_dir("/proc").expect("the processes").flatten();
+    let is_containerd = |it: &std::fs::DirEntry| {
+        std::fs::read_to_string(it.path().join("comm")).is_ok_and(|name| name == "containerd\n")
+    };
+    let pids = all.filter(is_containerd).filter_map(|it| it.file_name().to_str()?.parse().ok());
+    pids.filter_map(Pid::from_raw).chain([engine(socket)]).map(of).sum()
 }
 
 /// Adds up fields of proc_pid_stat(5), which count ticks of 10 ms.

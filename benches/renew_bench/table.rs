@@ -62,6 +62,9 @@ impl Table {
     }
 
     pub fn print(&self, title: &str) {
+        if self.rows.is_empty() {
+            return;
+        }
         println!("\n{title:<58} {:>10} {:>10} {:>10}", "median", "worst", "budget");
         for row in &self.rows {
             let cell = |figure: &Option<Figure>| figure.map_or(String::new(), |f| f.to_string());
