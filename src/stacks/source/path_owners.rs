@@ -51,7 +51,7 @@ pub struct Ownership {
     parents: Arc<BTreeMap<String, BTreeSet<String>>>,
     failed_files: Arc<BTreeMap<String, Vec<FailedFile>>>,
     /// This file always follows the branch, so that a push can fix a broken one.
-    config_file: Option<PathBuf>,
+    pub(super) config_file: Option<PathBuf>,
     /// A path that the containers of a removed service mount is checked out only if a configured
     /// service uses it too.
     removed_service_mounts: BTreeSet<String>,

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::path_owners::Ownership;
-use super::target::{self, TargetChoice};
+use super::target::TargetChoice;
 use renew_base::problem::Problem;
 use renew_clients::git::{self, Git, Move};
 use renew_core::config::Config;
@@ -117,7 +117,7 @@ impl TreeDiff<'_> {
 
     /// Returns true for the configuration file.
     pub(super) fn is_config(&self, change: &Move) -> bool {
-        target::config_path(self.config, self.git).as_deref() == Some(Path::new(&change.path))
+        self.ownership().config_file.as_deref() == Some(Path::new(&change.path))
     }
 
     /// Puts `known` into the cache, and returns what was there.

@@ -112,17 +112,21 @@ pub fn committable(git: &Git<'_>) -> Result<Vec<PathBuf>, Problem> {
     for line in text.split(|byte| *byte == 0).filter(|it| !it.ends_with(b"/")) {
         let [status, _, name @ ..] = line else { continue };
         let file = Path::new(OsStr::from_bytes(name));
-        let place = git.top().join(file);
         // Git has just seen an untracked file, of which there may be very many.
-        match (*status != b'?').then(|| place.symlink_metadata()) {
-            Some(Err(cause)) if cause.kind() != std::io::ErrorKind::PermissionDenied => {}
-            Some(Ok(meta)) if meta.is_dir() && place.join(".git").exists() => {
+        if *status == b'?' {
+            files.push(file.to_owned());
+            continue;
+        }
+        let place = git.top().join(file);
+        match place.symlink_metadata() {
+            Err(cause) if cause.kind() != std::io::ErrorKind::PermissionDenied => {}
+            Ok(meta) if meta.is_dir() && place.join(".git").exists() => {
                 let module = open(&place, git.deadline, git.exec)?;
                 if module.top() == place {
                     files.extend(committable(&module)?.iter().map(|below| file.join(below)));
                 }
             }
-            Some(_) | None => files.push(file.to_owned()),
+            Ok(_) | Err(_) => files.push(file.to_owned()),
         }
     }
     Ok(files)

@@ -17,7 +17,7 @@ use renew_base::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, 
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::fs::{read_bounded, real, text_or_empty};
-use renew_base::sys::disk::path::is_yaml;
+use renew_base::sys::disk::path::{follow_links, is_yaml};
 use renew_base::sys::disk::temp::TempDir;
 use renew_base::sys::disk::trust::temp_dir;
 use renew_clients::git::Git;
@@ -135,35 +135,36 @@ fn needed(git: &Git<'_>, settings: &str) -> Result<BTreeSet<PathBuf>, Problem> {
         return Ok(BTreeSet::from_iter(all));
     }
     let mut left = Vec::from_iter(all.iter().map(|file| (file.to_string_lossy(), file)));
-    let (mut n_files, mut around_yaml) = (BTreeMap::<&str, usize>::new(), BTreeSet::new());
-    for (path, file) in &left {
-        *n_files.entry(folder_of(path)).or_default() += 1;
-        if is_yaml(file) {
-            around_yaml.extend(file.ancestors().skip(1).filter_map(Path::to_str));
-        }
+    let mut selected = Vec::from_iter(left.extract_if(.., |(path, _)| is_yaml_or_env(path)));
+    let yamls = selected.iter().filter(|(_, file)| is_yaml(file));
+    let above = yamls.flat_map(|(_, file)| file.ancestors().skip(1).filter_map(Path::to_str));
+    let mut n_beside = BTreeMap::from_iter(above.map(|folder| (folder, 0)));
+    for (path, _) in &left {
+        n_beside.get_mut(folder_of(path)).into_iter().for_each(|n_files| *n_files += 1);
     }
-    around_yaml.retain(|folder| n_files.get(folder).is_none_or(|n| *n <= BESIDE_FILES_MAX));
-    let (mut selection, mut needed) = (Selection::default(), BTreeSet::new());
+    let is_beside =
+        |path: &str| n_beside.get(folder_of(path)).is_some_and(|n| *n <= BESIDE_FILES_MAX);
+    selected.extend(left.extract_if(.., |(path, _)| is_beside(path)));
+    // All files that can name others are among these.
+    let mut selection = Selection::default();
     selection.add_names(settings);
-    loop {
-        let selected = left.extract_if(.., |(path, _)| {
-            is_yaml_or_env(path)
-                || around_yaml.contains(folder_of(path))
-                || selection.includes(path)
-        });
-        let selected = Vec::from_iter(selected.map(|(_, file)| file));
-        if selected.is_empty() {
-            return Ok(needed);
-        }
-        for file in selected {
-            let original = git.top().join(file);
-            selection.add_names(&original.read_link().unwrap_or_default().to_string_lossy());
-            if is_yaml_or_env(&file.to_string_lossy()) {
-                selection.add_names(&text_or_empty(&original, BYTES_MAX));
-            }
-            needed.insert(file.clone());
-        }
+    for (_, file) in selected.iter().filter(|(path, _)| is_yaml_or_env(path)) {
+        selection.add_names(&text_or_empty(&git.top().join(file), BYTES_MAX));
     }
+    selected.extend(left.extract_if(.., |(path, _)| selection.includes(path)));
+    let mut needed = BTreeSet::from_iter(selected.into_iter().map(|(_, file)| file.clone()));
+    // A link needs what it leads to.
+    for file in needed.clone() {
+        follow_links(&git.top().join(file), |step| {
+            let target = step.read_link().ok();
+            let inside = step.strip_prefix(git.top()).ok().filter(|it| !needed.contains(*it));
+            if let Some(inside) = inside.filter(|_| target.is_some() || step.is_file()) {
+                needed.extend(all.iter().find(|it| it.as_os_str() == inside.as_os_str()).cloned());
+            }
+            target
+        });
+    }
+    Ok(needed)
 }
 
 fn folder_of(path: &str) -> &str {
