@@ -12,10 +12,10 @@ use crate::support::far_registry::{FarRegistry, stack_of};
 use crate::table::timed;
 
 /// Sends `N` requests to the engine, which is much quicker than as many commands.
-fn create(trial: &Trial, request: impl Fn(usize) -> (String, serde_json::Value)) {
+fn create(trial: &Trial, request: impl Fn(usize) -> (String, String)) {
     let socket = trial.sandbox.engine_socket();
     for (path, body) in (0..trial.size).map(request) {
-        let body = trial.sandbox.fill(&body.to_string());
+        let body = trial.sandbox.fill(&body);
         let head = format!("Content-Type: application/json\r\nContent-Length: {}", body.len());
         let mut stream = UnixStream::connect(&socket).expect("the engine");
         write!(stream, "POST {} HTTP/1.0\r\n{head}\r\n\r\n{body}", trial.sandbox.fill(&path))
@@ -38,20 +38,24 @@ pub fn foreign_containers(trial: &Trial) {
         let labels =
             json!({ LABEL: "SANDBOX", "com.docker.compose.project": format!("SANDBOX-{n}") });
         let body = json!({ "Image": "IMAGES/web:1", "Labels": labels, "HostConfig": { "NetworkMode": "none" } });
-        ("/containers/create".to_owned(), body)
+        ("/containers/create".to_owned(), body.to_string())
     });
     among_others(trial);
 }
 
 pub fn foreign_images(trial: &Trial) {
-    create(trial, |n| {
-        (format!("/images/IMAGES/web:1/tag?repo=IMAGES/other{n}&tag=1"), json!(null))
-    });
+    let import = |n| {
+        format!("/images/create?fromSrc=-&repo=IMAGES/other{n}&changes=LABEL+{LABEL}%3DSANDBOX")
+    };
+    // Two blocks of zeros are an empty archive.
+    create(trial, |n| (import(n), "\0".repeat(1024)));
     among_others(trial);
 }
 
 pub fn foreign_volumes(trial: &Trial) {
-    create(trial, |_| ("/volumes/create".to_owned(), json!({ "Labels": { LABEL: "SANDBOX" } })));
+    create(trial, |_| {
+        ("/volumes/create".to_owned(), json!({ "Labels": { LABEL: "SANDBOX" } }).to_string())
+    });
     among_others(trial);
 }
 

@@ -78,7 +78,9 @@ fn compose_is_bounded_under_the_packaged_unit() {
     debian_package::prepare(&sandbox, &machine, stack);
     machine.script(&format!("echo '{}' >/srv/remote/.env", doubling()));
     debian_package::commit(&machine, stack);
-    machine.script("sed s/24h/2s/ /srv/renew.json >/etc/renew/renew.json; systemctl start renew");
+    machine.script(
+        "cd /srv; sed -i s/24h/2s/ renew.json; mv renew.json /etc/renew; systemctl start renew",
+    );
     machine.until("renew status --json | grep 'compose ran out of memory'");
 }
 
