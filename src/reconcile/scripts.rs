@@ -180,7 +180,7 @@ impl<'a> Scripts<'a> {
             let message = format!("{setting} {} {what}", self.label(path));
             Err(Problem::setup(reason, message, resolution))
         };
-        let export = self.cx.resolver.whole_export()?;
+        let export = self.cx.resolver.export()?;
         // Links are followed as in the working tree, so the script runs from its real directory.
         let path = export.links().inside(&self.cx.git.base().join(path))?;
         export.refuse_submodule(&path)?;
@@ -189,8 +189,7 @@ impl<'a> Scripts<'a> {
             let resolution = format!("correct {setting}, or push the file");
             return fail(Cause::ScriptMissing, "is not there", resolution);
         };
-        // Its folder may be a link to the working tree, into which nothing must be written.
-        export.provide(self.cx.git, &[self.cx.git.top().join(&path)])?;
+        self.cx.resolver.whole_export(&name)?;
         let place = export.root().join(&path);
         if matches!(entry.kind, EntryKind::Folder | EntryKind::Submodule | EntryKind::Link) {
             let resolution = format!("name the file itself in {setting}");

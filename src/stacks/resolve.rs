@@ -48,7 +48,7 @@ use dropped_keys::{hides_label_files, names_key};
 use env_file::Env;
 use export::formerly_tracked::HostContent;
 use export::selection::Selection;
-use export::{Export, Opened};
+use export::{Export, Opened, data_folders};
 use inputs::detour::Detour;
 use inputs::mounted::MountedPaths;
 use inputs::referenced_files;
@@ -450,13 +450,13 @@ impl<'a> Resolver<'a> {
         Ok(self.memory.export.get_or_init(|| export))
     }
 
-    /// The export with all files, for a program that may read any of them.
+    /// The export with all files, for a program that may read any of them and runs as `command`.
     ///
     /// # Errors
     /// As [`Export::make`].
-    pub fn whole_export(&self) -> Result<&Export, Problem> {
+    pub fn whole_export(&self, command: &str) -> Result<&Export, Problem> {
         let export = self.export()?;
-        self.with_repair(&mut || export.complete(self.git).map(|()| export))
+        self.with_repair(&mut || data_folders::complete(export, self.git, command).map(|()| export))
     }
 
     fn scope(
@@ -470,8 +470,8 @@ impl<'a> Resolver<'a> {
 
     /// Makes the stack depend on the whole commit, because its inputs cannot be determined.
     fn widen(&self, export: &Export) -> Result<(), Problem> {
-        let here = self.git.top().join(self.git.base());
-        export.widen(self.git, &|| Selection::for_services(self.revision.services, &here))
+        let (services, here) = (self.revision.services, self.git.top().join(self.git.base()));
+        data_folders::widen(export, self.git, &|| Selection::for_services(services, &here))
     }
 
     /// Runs `work`, and once more after a repair if it meets a damaged object.

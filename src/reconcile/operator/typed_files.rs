@@ -27,7 +27,7 @@ pub fn copy_local_edits(
     state: &StateDir,
     service: &Service,
 ) -> Result<(), Problem> {
-    let export = resolver.whole_export()?;
+    let export = resolver.whole_export("")?;
     // Collect the files that compose may read: those that look like compose or env files, and those
     // that it read or that were decrypted when the stacks were last resolved.
     let mut inputs = BTreeSet::from_iter(export.possible_inputs().tracked);
@@ -170,9 +170,7 @@ pub fn complete_older_files(
         return Ok(false);
     }
     for (path, content) in &to_put_back {
-        let export = resolver.whole_export()?;
-        export.provide(resolver.git(), &[resolver.git().top().join(path)])?;
-        write_into(export.root(), path, content)?;
+        write_into(resolver.whole_export(path)?.root(), path, content)?;
     }
     Ok(!to_put_back.is_empty())
 }

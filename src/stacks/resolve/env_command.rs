@@ -79,7 +79,9 @@ impl SecretCommand<'_> {
             ));
         }
         // The command may read any file of the commit. It runs in `repo.dir`.
-        let (export, relative_repo_dir) = (resolver.whole_export()?, resolver.git.base());
+        let relative_repo_dir = resolver.git.base();
+        let command = format!("{} {}", relative_repo_dir.display(), self.argv.join(" "));
+        let export = resolver.whole_export(&command)?;
         let mut job = Job::new(self.locate(export, relative_repo_dir)?, service.timeouts.script)
             .args(self.argv.iter().skip(1))
             .env("PATH", sys::env::search_path())

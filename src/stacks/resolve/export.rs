@@ -22,7 +22,7 @@
 //! The resolved model is cached, so renew must learn which paths it depends on. `entry` therefore
 //! notes each lookup in the `trail`, from which `input_set` takes those paths.
 
-mod data_folders;
+pub(super) mod data_folders;
 mod external;
 mod filtered;
 pub mod formerly_tracked;

@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use super::formerly_tracked::HostContent;
 use super::selection::{FILE_BYTES_MAX, Selection, is_exportable, is_yaml_or_env};
-use super::{Export, WriteError, data_folders, is_folder};
+use super::{Export, WriteError, is_folder};
 use crate::resolve::spec::StackSpec;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::beneath::Beneath;
@@ -72,27 +72,9 @@ impl Export {
         self.write_more(git, &Vec::from_iter(paths.iter().flat_map(|path| self.follow(path))))
     }
 
-    /// Makes the stack that is being resolved depend on the whole commit, and writes every file
-    /// that compose may read. In a large repository, the search for those files starts from the
-    /// names in `selection`.
-    ///
-    /// # Errors
-    /// As [`Export::make`], or compose may read too many files.
-    pub fn widen(&self, git: &Git<'_>, selection: &dyn Fn() -> Selection) -> Result<(), Problem> {
-        self.trail.note_all();
-        if !self.is_wide.get() {
-            let (folders, others): (Vec<_>, _) =
-                data_folders::link(self, git)?.into_iter().partition(is_folder);
-            self.write_more(git, &folders)?;
-            self.write_selected(git, others, selection())?;
-            self.is_wide.set(true);
-        }
-        Ok(())
-    }
-
     /// Writes all files of a small repository. Of a large one it writes the selected files, adds
     /// the names in them to the `selection`, and repeats that until no further file matches.
-    fn write_selected(
+    pub(super) fn write_selected(
         &self,
         git: &Git<'_>,
         mut files: Vec<TreeEntry<'_>>,
@@ -150,14 +132,6 @@ impl Export {
         self.provide(git, &named)
     }
 
-    /// Writes all remaining files, because a script may read any of them.
-    ///
-    /// # Errors
-    /// As [`Export::make`].
-    pub fn complete(&self, git: &Git<'_>) -> Result<(), Problem> {
-        self.write_more(git, &data_folders::link(self, git)?).map(drop)
-    }
-
     /// Writes those of `entries` that are missing, as git would check them out. Returns true if
     /// there were any.
     pub(super) fn write_more(
@@ -197,8 +171,13 @@ impl Export {
         for folder in missing.into_iter().rev() {
             let mut beneath = Beneath::create(&self.root)?;
             let entry = folder.to_str().and_then(|folder| self.listing.entry(folder));
-            if entry.is_some_and(|entry| entry.kind == EntryKind::Folder) {
-                data_folders::unlink(self, folder)?;
+            // It may have been linked as a folder of data.
+            let (real, place) = (self.top.join(folder), self.root.join(folder));
+            if entry.is_some_and(|it| is_folder(&it))
+                && place.read_link().is_ok_and(|it| it == real)
+            {
+                Files::OWN.remove(&place)?;
+                self.untracked.borrow_mut().retain(|it| *it != real);
             }
             // An earlier try may have failed halfway.
             if entry.is_some() && self.root.join(folder).symlink_metadata().is_err() {
