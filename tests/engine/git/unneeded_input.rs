@@ -20,12 +20,20 @@ fn uploads_beside_a_tracked_file_take_one_link_and_scripts_still_see_the_commit(
     sandbox.commit(&[("data/note", "A=1\n")], "A folder for uploads");
     sandbox.host_pull();
     shell(&sandbox, "cd SANDBOX/data; echo upload >0; seq 100 | xargs touch");
-    let script = "echo $(cat data/0 data/note) $(find . -type l | wc -l) >>$0; echo B=1";
-    let command = json!(["sh", "-c", script, sandbox.root().join("seen")]);
-    sandbox.amend_config(|all| all["services"][0]["env_command"] = command);
     let first_sight =
         |verb| shell(&sandbox, &format!(": >seen; \"$@\" {verb} >&2; head -n 1 seen"));
     let sync = || first_sight("sync").stdout;
+    let runs = |before: &str| {
+        let script = format!(
+            "{before}; echo $(cat d?ta/0 d?ta/note) $(find . -type l | wc -l) >>$0; echo B=1"
+        );
+        let command = json!(["sh", "-c", script, sandbox.root().join("seen")]);
+        sandbox.amend_config(|all| all["services"][0]["env_command"] = command);
+    };
+    sandbox.commit(&[("tidy", "rm data/1*")], "A script that deletes what it takes for its own");
+    runs("sh tidy");
+    assert_eq!(sync(), "upload A=1 89\n");
+    runs(":");
     assert_eq!(sync(), "upload A=1 1\n");
     sandbox.commit(&[("data/note", "A=2\n")], "The folder differs from the commit");
     assert_eq!(first_sight("plan").stdout, "upload A=2 101\n");
@@ -47,12 +55,18 @@ fn uploads_beside_a_tracked_file_take_one_link_and_scripts_still_see_the_commit(
 #[test]
 fn validate_copies_of_a_large_clone_only_what_is_named() {
     let Some(sandbox) = one_pulled() else { return };
-    let stack = ONE.replace("none", "none, env_file: data/settings");
-    sandbox.commit(&[("compose.yaml", &stack), ("data/settings", "A B=1\n")], "A broken env file");
+    // No text has the name of either file.
+    let stack = "include: ['data/${A:-pa}${B:-rt}']\n";
+    let part = ONE.replace("none", "none, env_file: '${C:-sett}i${D:-ngs}'");
+    let files = [("compose.yaml", stack), ("data/part", &part), ("data/settings", "A B=1\n")];
+    sandbox.commit(&files, "A broken env file");
     sandbox.host_pull();
     shell(&sandbox, "cd SANDBOX/data; seq -f upload-%g 1100 | xargs touch");
     let strace = "exec strace -f -qq -b execve -e trace=%file -o trace \"$@\"";
-    sandbox.renew_by_shell(strace, ["validate", "--compose"]).expect(1).shows(&["line 1"]);
+    sandbox
+        .renew_by_shell(strace, ["validate", "--compose"])
+        .expect(1)
+        .shows(&["cannot contain a space"]);
     assert_eq!(shell(&sandbox, "grep -c upload- trace || :").stdout.trim(), "0");
 }
 

@@ -4,7 +4,7 @@
 //! clone. Ignored files are left out, so that a local `.env` cannot hide what a commit lacks.
 //!
 //! A large clone is copied in part: its YAML and env files, the few files beside those, and all whose name
-//! occurs in a copied one.
+//! occurs in one of the first. Any other file follows when a stack turns out to lead to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -37,7 +37,9 @@ pub struct CloneCopy<'a> {
     space: TempDir,
     /// The copy of the clone's top folder.
     pub root: PathBuf,
-    /// The paths in the copy, relative to `root`. A submodule that is not checked out is one path.
+    /// The paths that a commit would have. A submodule that is not checked out is one path.
+    all: Vec<PathBuf>,
+    /// Those that are copied at once.
     pub files: BTreeSet<PathBuf>,
 }
 
@@ -52,11 +54,37 @@ impl<'a> CloneCopy<'a> {
             root.set_file_name("clone");
         }
         Files::OWN.create_dirs(&root.join(".git")).map_err(unwritable)?;
-        let copy = CloneCopy { git, space, root, files: needed(git, settings)? };
+        let all = tracked::committable(git)?;
+        let copy = CloneCopy { git, space, root, files: needed(git, &all, settings), all };
         for file in &copy.files {
             copy.add(file).map_err(unwritable)?;
         }
+        copy.files.iter().for_each(|file| _ = copy.supply(&copy.root.join(file)));
         Ok(copy)
+    }
+
+    /// Copies what the clone has at a `path` of the copy, and on the way there, if that is still missing.
+    /// Returns true if there was anything.
+    pub(super) fn supply(&self, path: &Path) -> bool {
+        let mut is_supplied = false;
+        if self.files.len() < self.all.len() {
+            follow_links(path, |step| {
+                let missing =
+                    step.strip_prefix(&self.root).ok().filter(|_| step.symlink_metadata().is_err());
+                if let Some(inside) =
+                    missing.filter(|it| self.git.top().join(it).symlink_metadata().is_ok())
+                {
+                    let added = match self.all.iter().find(|file| file.starts_with(inside)) {
+                        Some(file) if file == inside => self.add(file),
+                        Some(_) => self.make_room(step).and_then(|()| Files::OWN.create_dirs(step)),
+                        None => Ok(()),
+                    };
+                    is_supplied |= added.is_ok() && step.symlink_metadata().is_ok();
+                }
+                step.read_link().ok()
+            });
+        }
+        is_supplied
     }
 
     /// Copies one file or symbolic link, given relative to the top of the clone.
@@ -111,7 +139,8 @@ impl<'a> CloneCopy<'a> {
     pub(super) fn may_be_on_host(&self, path: &Path) -> bool {
         let Ok(file) = path.strip_prefix(&self.root) else { return true };
         // A folder that git lists and the copy lacks is such a submodule.
-        let is_absent = |it: &Path| self.files.contains(it) && !self.root.join(it).exists();
+        let is_absent =
+            |it: &Path| !self.root.join(it).exists() && self.all.iter().any(|file| file == it);
         file.ancestors().skip(1).any(is_absent) || tracked::is_ignored(self.git, file)
     }
 
@@ -128,11 +157,10 @@ impl<'a> CloneCopy<'a> {
     }
 }
 
-/// Selects the files to copy.
-fn needed(git: &Git<'_>, settings: &str) -> Result<BTreeSet<PathBuf>, Problem> {
-    let all = tracked::committable(git)?;
+/// Selects those of `all` files that are copied at once.
+fn needed(git: &Git<'_>, all: &[PathBuf], settings: &str) -> BTreeSet<PathBuf> {
     if all.len() <= WHOLE_FILES_MAX {
-        return Ok(BTreeSet::from_iter(all));
+        return all.iter().cloned().collect();
     }
     let mut left = Vec::from_iter(all.iter().map(|file| (file.to_string_lossy(), file)));
     let mut selected = Vec::from_iter(left.extract_if(.., |(path, _)| is_yaml_or_env(path)));
@@ -145,26 +173,13 @@ fn needed(git: &Git<'_>, settings: &str) -> Result<BTreeSet<PathBuf>, Problem> {
     let is_beside =
         |path: &str| n_beside.get(folder_of(path)).is_some_and(|n| *n <= BESIDE_FILES_MAX);
     selected.extend(left.extract_if(.., |(path, _)| is_beside(path)));
-    // All files that can name others are among these.
     let mut selection = Selection::default();
     selection.add_names(settings);
     for (_, file) in selected.iter().filter(|(path, _)| is_yaml_or_env(path)) {
         selection.add_names(&text_or_empty(&git.top().join(file), BYTES_MAX));
     }
     selected.extend(left.extract_if(.., |(path, _)| selection.includes(path)));
-    let mut needed = BTreeSet::from_iter(selected.into_iter().map(|(_, file)| file.clone()));
-    // A link needs what it leads to.
-    for file in needed.clone() {
-        follow_links(&git.top().join(file), |step| {
-            let target = step.read_link().ok();
-            let inside = step.strip_prefix(git.top()).ok().filter(|it| !needed.contains(*it));
-            if let Some(inside) = inside.filter(|_| target.is_some() || step.is_file()) {
-                needed.extend(all.iter().find(|it| it.as_os_str() == inside.as_os_str()).cloned());
-            }
-            target
-        });
-    }
-    Ok(needed)
+    selected.into_iter().map(|(_, file)| file.clone()).collect()
 }
 
 fn folder_of(path: &str) -> &str {

@@ -13,7 +13,7 @@ use super::sources::{Sources, finding};
 use super::stand_ins::StandIns;
 use crate::model::parse;
 use crate::resolve::export::selection::check_size;
-use crate::resolve::inputs::file_scan::{Authors, FileScan};
+use crate::resolve::inputs::file_scan::{Authors, FileScan, Lead};
 use crate::resolve::spec::DEADLINE;
 use renew_base::problem::foreign::compose::{self as foreign, Fault};
 use renew_base::problem::{Cause, Problem};
@@ -95,7 +95,9 @@ impl<'a> Reading<'a> {
                 return Ok(Ok(parse::read(&model, str::to_owned)?));
             }
             error = foreign::without_warnings(&output);
-            if self.make_up_file(&error)? {
+            let missing = foreign::missing_env_file(&error).or(foreign::missing_file(&error));
+            let supply = |path: &str| self.copy.supply(&self.scan.scope.directory.join(path));
+            if missing.is_some_and(supply) || self.make_up_file(&error)? {
                 continue;
             }
             // No variable can cause broken YAML or an unknown key, so every host would fail too.
@@ -132,7 +134,14 @@ impl<'a> Reading<'a> {
     fn prepare(&mut self) -> Result<(), Problem> {
         let (stand_in_path, scope) = (stand_in_file(self.copy), &self.scan.scope);
         self.copy.write(&stand_in_path, &self.stand_ins.env_text()).map_err(unwritable)?;
-        let mut files = self.scan.checked_files(Authors::Trusted)?;
+        let on_lead = &|lead: Lead<'_>| {
+            if let Lead::To(path) = lead {
+                self.copy.supply(path);
+            }
+        };
+        let scan =
+            FileScan { scope: scope.clone(), root: self.scan.root.clone(), on_lead, ..self.scan };
+        let mut files = scan.checked_files(Authors::Trusted)?;
         files.extend(scope.env_files.iter().filter(|it| **it != stand_in_path).cloned());
         self.sources = Sources::read(&scope.files, files.into_iter());
         // Refuse a file of the clone that is larger than a run would accept.
