@@ -97,7 +97,7 @@ fn memory_does_not_grow_over_a_hundred_thousand_ticks() {
         keep: &|_, _| {},
         listen_to_engine: Arc::new(|_, _, _| Ok(())),
         poll: |_| Default::default(),
-        check_tags: |_, _| Ok(()),
+        check_tags: |_, _, _| Ok(()),
         watch_sites: |_| Duration::from_hours(1),
         work,
         clock,

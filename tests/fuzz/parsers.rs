@@ -172,6 +172,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         "reads what renew itself says",
         &[
             "cli/common/notices.rs",
+            "clients/git/worktree/memo.rs",
             "core/config/discover/catalogue.rs",
             "core/config/field_type.rs",
             "control/client.rs",

@@ -5,7 +5,7 @@
 //! neither `1.5.0-rc1` nor `nightly-2027`.
 //!
 //! A number after a word mostly names a *variant* that is published side by side with others, as in
-//! `2.18-pg16` or `6.5-php8.2`. Another variant is never the same major, and an older one is no successor.
+//! `2.18-pg16` or `6.5-php8.2`. Another variant is never the same major, and an older one is no successor within it.
 
 mod roles;
 
@@ -124,12 +124,14 @@ impl Successors {
         let [variant, own_variant] =
             [&numbers, &self.numbers].map(|it| self.of_role(it, Role::Variant));
         let mut pairs = numbers.iter().zip(&self.numbers).enumerate();
-        if variant < own_variant || pairs.any(|(place, (new, own))| new.is_date_beside(own, place))
+        let major = self.roles.iter().position(|role| *role == Role::Version).unwrap_or(0);
+        let has_same_major = numbers[major] == self.numbers[major];
+        if has_same_major && variant < own_variant
+            || pairs.any(|(place, (new, own))| new.is_date_beside(own, place))
         {
             return;
         }
-        let major = self.roles.iter().position(|role| *role == Role::Version).unwrap_or(0);
-        let is_within = numbers[major] == self.numbers[major] && variant == own_variant;
+        let is_within = has_same_major && variant == own_variant;
         let rank = self.rank(numbers);
         if is_within { &mut self.within_major } else { &mut self.beyond_major }.add(rank, tag);
     }
@@ -264,6 +266,9 @@ mod tests {
             ("server-2.1", "server-2.5 server-3.0", ["server-2.5", "server-3.0"]),
             ("4.0-ls311", "4.0-ls312 4.0-ls320", ["4.0-ls320", ""]),
             ("17.2-debian-12-r5", "17.2-debian-12-r9", ["17.2-debian-12-r9", ""]),
+            ("2022-CU12", "2022-CU16 2025-CU1", ["2022-CU16", "2025-CU1"]),
+            ("2.1-cu121", "2.2-cu124 3.0-cu118", ["", "3.0-cu118"]),
+            ("10.9.1ubu2204-ls31", "10.10.3ubu2404-ls45", ["10.10.3ubu2404-ls45", ""]),
             ("17.1-ce.0", "17.1-ce.1", ["17.1-ce.1", ""]),
             ("1.2-slim-20260101", "1.2-slim-20260202", ["1.2-slim-20260202", ""]),
             ("1.2-alpine3.20", "1.3-alpine3.20 1.3-alpine3.21", ["1.3-alpine3.20", ""]),

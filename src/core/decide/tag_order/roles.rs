@@ -2,9 +2,11 @@
 
 use crate::decide::version::{PRE_RELEASES, SYSTEMS};
 
-/// Words after which a number counts the builds of one version. So does any single letter.
+/// Words after which a number counts the builds of one version. So does any single letter. Only in
+/// capitals is `CU` a cumulative update, and not CUDA.
 const BUILDS: &[&str] = &[
-    "build", "ce", "ee", "fix", "hotfix", "ls", "lts", "patch", "post", "rev", "revision", "update",
+    "CU", "build", "ga", "ce", "ee", "fix", "hotfix", "ls", "lts", "patch", "post", "rev",
+    "revision", "update",
 ];
 /// Words that only mark a version.
 const MARKS: &[&str] = &["", "release", "v", "ver", "version"];
@@ -25,8 +27,7 @@ pub(super) enum Role {
 
 /// Reads the roles from a `shape` with `#` for each number, and from the lengths of those numbers.
 pub(super) fn of(shape: &str, n_digits: impl Iterator<Item = usize>) -> Vec<Role> {
-    let shape = shape.to_ascii_lowercase();
-    let (mut roles, mut word, mut place) = (Vec::new(), "", 0);
+    let (mut roles, mut word, mut place) = (Vec::new(), String::new(), 0);
     for (before, n_digits) in shape.split('#').zip(n_digits) {
         if before == "." {
             place += 1;
@@ -35,8 +36,12 @@ pub(super) fn of(shape: &str, n_digits: impl Iterator<Item = usize>) -> Vec<Role
             let may_stand_apart = roles.contains(&Role::Version);
             let letters = before.strip_suffix(['-', '_', '.']).filter(|_| may_stand_apart);
             let mut words = letters.unwrap_or(before).rsplit(|it: char| !it.is_ascii_alphabetic());
-            (word, place) = (words.next().unwrap_or_default(), 0);
+            let written = words.next().unwrap_or_default();
+            let is_listed = BUILDS.contains(&written);
+            (word, place) =
+                (if is_listed { written.to_owned() } else { written.to_lowercase() }, 0);
         }
+        let word = word.as_str();
         let n_naming = if word == "pg" || word.starts_with("postgres") { 1 } else { 2 };
         let counts_builds =
             word.len() == 1 || BUILDS.contains(&word) || PRE_RELEASES.contains(&word);

@@ -6,7 +6,7 @@ use super::{Claims, Owner, name_and_tag};
 const YEARS: std::ops::Range<u32> = 2000..2100;
 
 /// Words in a tag after which the version is that of the base.
-pub const SYSTEMS: &[&str] = &["alpine", "debian", "fedora", "ubi", "ubuntu"];
+pub const SYSTEMS: &[&str] = &["alpine", "debian", "fedora", "ubi", "ubu", "ubuntu"];
 
 /// The distance between two versions, from the least to the most alarming.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

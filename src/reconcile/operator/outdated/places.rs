@@ -11,7 +11,7 @@ use renew_core::decide::version::name_and_tag;
 use renew_stacks::resolve::env_file::{BYTES_MAX, Env};
 use renew_stacks::stack::Stack;
 
-/// The longest chain of variables that is followed, as in `IMAGE=app:${TAG}`.
+/// The longest chain of templates or variables that is followed, as in `IMAGE=app:${TAG}`.
 const CHAIN_MAX: usize = 4;
 
 /// The files that compose reads for a stack, each with its path. In both lists the later one wins.
@@ -83,10 +83,10 @@ impl Texts {
         (file, variable)
     }
 
-    /// The last `image` for a compose service, with its file. One that it inherits is searched for by its text.
+    /// The last `image` for a compose service, with its file. Failing that it is the one of its `extends`
+    /// template, or one with the same text.
     fn written(&self, compose_service: &str, image: &str) -> Option<(&str, &str)> {
         let last_first = || self.documents.iter().rev().map(|(path, yaml)| (path.as_str(), yaml));
-        let keys = ["services", compose_service, "image"];
         let (name, tag) = name_and_tag(image);
         let inherited = |part: String| {
             last_first().find_map(|(path, yaml)| {
@@ -94,7 +94,20 @@ impl Texts {
                 Some((path, all.find(|value| value.contains(&part))?))
             })
         };
-        let own = last_first().find_map(|(path, yaml)| Some((path, yaml.value(&keys)?)));
+        let (mut service, mut file, mut own) = (compose_service, "", None);
+        for _ in 0..CHAIN_MAX {
+            let value = |keys: &[&str]| {
+                let mut files = last_first().filter(|(path, _)| path.ends_with(file));
+                files.find_map(|(path, yaml)| {
+                    Some((path, yaml.value(&[&["services", service], keys].concat())?))
+                })
+            };
+            own = value(&["image"]);
+            let template = value(&["extends", "service"]).or_else(|| value(&["extends"]));
+            let Some((path, template)) = template.filter(|_| own.is_none()) else { break };
+            let named = value(&["extends", "file"]).and_then(|(_, it)| it.rsplit('/').next());
+            (service, file) = (template, named.unwrap_or(path));
+        }
         own.or_else(|| inherited(format!("{name}:{tag}")))
             .or_else(|| inherited(format!("{name}:$")))
     }
@@ -142,7 +155,8 @@ mod tests {
         let documents = [
             ("base.yaml", base),
             ("compose.yaml", stack),
-            ("override.yaml", "services:\n  a:\n    image: a:2\n"),
+            ("override.yaml", "services:\n  a:\n    image: a:2\n  other:\n    image: x/db:17\n"),
+            ("last.yaml", "services:\n  db:\n    extends: {file: ./base.yaml, service: base}\n"),
         ];
         let env_files = [
             (".env", "# Q=3\nWEB=2.1\nHUB=hub:5000\nD=2\nC=c:${WEB}\nSUM=sha256:1"),
