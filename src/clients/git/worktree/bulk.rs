@@ -28,6 +28,8 @@ pub(super) fn check_out(git: &Git<'_>, changes: &[&Move], target: &Commit) -> Re
         }
     }
     let scratch = ScratchIndex::new(git);
+    // Each file in this index is deleted, so it must not be one that a killed run has left.
+    scratch.git.check(&["read-tree", "--empty"])?;
     index::update(&scratch.git, going)?;
     index::remove_all_files(&scratch.git, target)?;
     scratch.git.check(&["read-tree", &target.id])?;
@@ -39,7 +41,7 @@ pub(super) fn check_out(git: &Git<'_>, changes: &[&Move], target: &Commit) -> Re
     git.run(&["update-index", "-q", "--ignore-submodules", "--refresh"]).map(drop)
 }
 
-/// An index beside the real one. It begins empty, and is removed on drop.
+/// An index beside the real one. It is removed on drop.
 struct ScratchIndex<'a> {
     git: Git<'a>,
     path: PathBuf,
@@ -49,7 +51,7 @@ impl<'a> ScratchIndex<'a> {
     fn new(git: &Git<'a>) -> ScratchIndex<'a> {
         let mut scratch = ScratchIndex { git: git.clone(), path: git.git_dir.join("renew-index") };
         scratch.git.env.push(("GIT_INDEX_FILE".to_owned(), scratch.path.clone()));
-        // A killed run may have left one.
+        // A killed run may have left it locked.
         scratch.remove();
         scratch
     }
