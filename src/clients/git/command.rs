@@ -428,6 +428,13 @@ mod tests {
     use super::verb;
 
     #[test]
+    fn only_a_command_that_uses_the_network_blames_it_for_a_timeout() {
+        let late = super::ExecError::Deadline("git".into(), super::Duration::ZERO, String::new());
+        let blames = |verb| super::exec_problem(&late, verb).resolution.contains("network");
+        assert_eq!(["fetch", "ls-remote", "checkout"].map(blames), [true, true, false]);
+    }
+
+    #[test]
     fn the_command_is_found_behind_settings() {
         assert_eq!(verb(&["-c", "a=b", "-c", "c=d", "fetch", "-c"]), "fetch");
         assert_eq!(verb(&["fetch"]), "fetch");

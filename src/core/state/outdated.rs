@@ -179,13 +179,15 @@ impl TagEntry {
 
     /// Drops the offers that the release in the service's `record` has reached since the check.
     pub fn forget_deployed(&mut self, record: &Record) {
+        if self.state != TagState::Outdated {
+            return;
+        }
         let (name, old) = name_and_tag(&self.image);
         let mut own = record.services().filter(|(key, _)| key.service == self.compose_service);
         let deployed = own.find_map(|(_, release)| {
             let (deployed_name, tag) = name_and_tag(&release.image);
             (deployed_name == name && Successors::of(old)?.is_newer(tag, old)).then_some(tag)
         });
-        let deployed = deployed.filter(|_| self.state == TagState::Outdated);
         let Some((tag, mut left)) = deployed.and_then(|it| Some((it, Successors::of(it)?))) else {
             return;
         };

@@ -99,6 +99,14 @@ mod tests {
     use super::Platform;
 
     #[test]
+    fn a_32_bit_engine_on_a_64_bit_kernel_runs_no_64_bit_image() {
+        let kernel = super::Platform::from_machine("linux", "aarch64");
+        assert!(kernel.of_engine("arm64").runs("arm64") && kernel.of_engine("").runs("arm64"));
+        let engine = kernel.of_engine("arm");
+        assert!(engine.runs_variant("arm", "v7") && !engine.runs("arm64"));
+    }
+
+    #[test]
     fn a_platform_is_read_in_any_spelling_and_accepts_older_variants() {
         for (wanted, made_for, expected) in [
             ("linux/amd64", "linux/amd64", true),
