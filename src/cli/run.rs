@@ -29,10 +29,8 @@ use renew_core::config::value::duration;
 use renew_core::config::{self, Config, ConfigFile, Loaded};
 use renew_core::decide::timing::scheduler::{Trigger, WaitReason, Wakeup};
 use renew_core::events::{self, Event};
-use renew_core::state::StateDir;
-use renew_core::state::outdated::{LastCheck, Occasion};
+use renew_core::state::outdated::Occasion;
 use renew_core::state::runs::last_run::Runner;
-use renew_reconcile::TagQuery;
 use renew_reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
 
 /// The `run` command.
@@ -195,15 +193,7 @@ fn start_daemon(
 
 /// Looks for newer tags, and tells of them.
 fn check_tags(config: &Config, stop: Stop, occasion: Occasion) -> Result<(), Problem> {
-    let (clients, services) = (clients(&CLOCK, config, stop), Vec::from_iter(config.here()));
-    let last =
-        LastCheck::of(&StateDir::at(&config.state_dir)).filter(|_| occasion == Occasion::Retry);
-    let mut settled = last.unwrap_or_default().report.images;
-    settled.retain(|entry| !entry.temporary);
-    let query = TagQuery { services: &services, settled: &settled };
-    // The runs report a fetch that fails.
-    let (report, _) = renew_reconcile::find_outdated(&clients, config, &query, &mut |_, _| {})?;
-    renew_reconcile::announce_outdated(config, report, occasion)
+    renew_reconcile::check_tags(&clients(&CLOCK, config, stop), config, occasion)
 }
 
 /// Listens to the engine of a `config`, and watches the health checks of the configuration `in_use`.

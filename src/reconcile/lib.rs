@@ -60,7 +60,7 @@ pub use operator::by_hand::ByHand;
 pub use operator::inspect::{Inspection, ServiceFacts, StackFacts, inspect};
 pub use operator::leave::{Handback, leave};
 pub use operator::move_state::move_state;
-pub use operator::outdated::{TagQuery, find_outdated, notice::announce_outdated};
+pub use operator::outdated::{TagQuery, check_tags, find_outdated};
 pub use operator::push::PushIntake;
 pub use operator::snapshots::{discard, restore, rollback_with_data};
 pub use operator::{announce_rollback, start};

@@ -5,7 +5,7 @@
 //! a repository's list, and `winners` drops those that would not do.
 //! `notice` tells of what is new.
 
-pub mod notice;
+mod notice;
 mod pins;
 mod places;
 mod winners;
@@ -25,7 +25,7 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::reference::HUB;
 use renew_core::config::{Config, Service};
 use renew_core::state::StateDir;
-use renew_core::state::outdated::{TagEntry, TagReport};
+use renew_core::state::outdated::{LastCheck, Occasion, TagEntry, TagReport};
 use winners::Inquiry;
 
 /// The most requests that are open to one registry.
@@ -49,6 +49,25 @@ struct Repository<'e> {
     /// Its name without secrets.
     shown: String,
     users: Vec<(Pin, &'e mut TagEntry)>,
+}
+
+/// The daemon's check of all services, with its notice.
+///
+/// # Errors
+/// As [`find_outdated`], or the report cannot be stored.
+pub fn check_tags(
+    clients: &Clients<'_>,
+    config: &Config,
+    occasion: Occasion,
+) -> Result<(), Problem> {
+    let last = LastCheck::of(&StateDir::at(&config.state_dir));
+    let mut settled =
+        last.filter(|_| occasion == Occasion::Retry).unwrap_or_default().report.images;
+    settled.retain(|entry| !entry.temporary);
+    let query = TagQuery { services: &Vec::from_iter(config.here()), settled: &settled };
+    // The runs report a fetch that fails.
+    let (report, _) = find_outdated(clients, config, &query, &mut |_, _| {})?;
+    notice::announce_outdated(config, report, occasion)
 }
 
 /// Returns the report, and the error of the fetch if an older commit was read for that reason.
