@@ -3,20 +3,20 @@
 //! The check has to make up files that only a host has, and must not write them into the user's
 //! clone. Ignored files are left out, so that a local `.env` cannot hide what a commit lacks.
 //!
-//! A large clone is copied in part: its YAML and env files, the few files beside those, and all whose name
-//! occurs in one of the first. Any other file follows when a stack turns out to lead to it.
+//! A large clone is copied in part: its YAML and env files, those that the settings name, and the few files
+//! beside them. Any other file follows when a stack turns out to lead to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::resolve::env_file::BYTES_MAX;
-use crate::resolve::export::selection::{Selection, is_yaml_or_env};
+use crate::resolve::export::selection::is_yaml_or_env;
 use crate::stack::encrypted_env;
 use renew_base::problem::foreign::decrypt::{SopsFormat, ciphertexts, is_opaque, sops_format};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::files::Files;
-use renew_base::sys::disk::fs::{read_bounded, real, text_or_empty};
+use renew_base::sys::disk::fs::{read_bounded, real};
 use renew_base::sys::disk::path::{follow_links, is_yaml};
 use renew_base::sys::disk::temp::TempDir;
 use renew_base::sys::disk::trust::temp_dir;
@@ -55,7 +55,7 @@ impl<'a> CloneCopy<'a> {
         }
         Files::OWN.create_dirs(&root.join(".git")).map_err(unwritable)?;
         let all = tracked::committable(git)?;
-        let copy = CloneCopy { git, space, root, files: needed(git, &all, settings), all };
+        let copy = CloneCopy { git, space, root, files: needed(&all, settings), all };
         for file in &copy.files {
             copy.add(file).map_err(unwritable)?;
         }
@@ -158,32 +158,29 @@ impl<'a> CloneCopy<'a> {
 }
 
 /// Selects those of `all` files that are copied at once.
-fn needed(git: &Git<'_>, all: &[PathBuf], settings: &str) -> BTreeSet<PathBuf> {
+fn needed(all: &[PathBuf], settings: &str) -> BTreeSet<PathBuf> {
     if all.len() <= WHOLE_FILES_MAX {
         return all.iter().cloned().collect();
     }
-    let mut left = Vec::from_iter(all.iter().map(|file| (file.to_string_lossy(), file)));
-    let mut selected = Vec::from_iter(left.extract_if(.., |(path, _)| is_yaml_or_env(path)));
-    let yamls = selected.iter().filter(|(_, file)| is_yaml(file));
-    let above = yamls.flat_map(|(_, file)| file.ancestors().skip(1).filter_map(Path::to_str));
-    let mut n_beside = BTreeMap::from_iter(above.map(|folder| (folder, 0)));
-    for (path, _) in &left {
-        n_beside.get_mut(folder_of(path)).into_iter().for_each(|n_files| *n_files += 1);
+    let named = BTreeSet::from_iter(settings.split(['"', '/']));
+    let (mut selected, mut others) = (BTreeSet::new(), Vec::new());
+    for file in all {
+        let path = file.to_str().unwrap_or_default();
+        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+        if is_yaml_or_env(name) || named.contains(name) {
+            selected.insert(file.clone());
+        } else {
+            others.push((folder, file));
+        }
     }
-    let is_beside =
-        |path: &str| n_beside.get(folder_of(path)).is_some_and(|n| *n <= BESIDE_FILES_MAX);
-    selected.extend(left.extract_if(.., |(path, _)| is_beside(path)));
-    let mut selection = Selection::default();
-    selection.add_names(settings);
-    for (_, file) in selected.iter().filter(|(path, _)| is_yaml_or_env(path)) {
-        selection.add_names(&text_or_empty(&git.top().join(file), BYTES_MAX));
+    let above = selected.iter().flat_map(|file| file.ancestors().skip(1).filter_map(Path::to_str));
+    let mut beside = BTreeMap::from_iter(above.map(|folder| (folder.to_owned(), Vec::new())));
+    for some in others.chunk_by(|one, next| one.0 == next.0) {
+        beside.get_mut(some[0].0).into_iter().for_each(|files| files.extend_from_slice(some));
     }
-    selected.extend(left.extract_if(.., |(path, _)| selection.includes(path)));
-    selected.into_iter().map(|(_, file)| file.clone()).collect()
-}
-
-fn folder_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
+    let few = beside.into_values().filter(|files| files.len() <= BESIDE_FILES_MAX).flatten();
+    selected.extend(few.map(|(_, file)| file.clone()));
+    selected
 }
 
 /// Strips encrypted content from a file, so that an encrypted variable counts as unset. A compose
