@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::container::nas::Nas;
 use crate::fixtures::{ONE, one_pulled, shell};
 use crate::install::debian_package;
+use crate::support::wait_for;
 
 /// An `.env` whose last variable would have terabytes.
 fn doubling() -> String {
@@ -53,6 +54,37 @@ fn uploads_beside_a_tracked_file_take_one_link_and_scripts_still_see_the_commit(
 }
 
 #[test]
+fn the_files_of_a_rollback_are_not_read_at_rest_and_still_go_back_after_a_pull() {
+    let Some(sandbox) = one_pulled() else { return };
+    let push = |text: &str, more: &str| {
+        shell(
+            &sandbox,
+            &format!(
+                "mkdir -p author/conf; for n in $(seq 120); do echo {text} >author/conf/$n; done"
+            ),
+        );
+        let stack = ONE.replace("none", &format!("none, volumes: ['./conf:/conf']{more}"));
+        sandbox.commit(&[("compose.yaml", &stack)], text);
+    };
+    sandbox.amend_config(|all| all["defaults"]["verify"]["soak"] = json!("2s"));
+    push("good", "");
+    sandbox.renew(["sync"]).expect(0);
+    push("bad", ", command: [sh, -c, 'exit 3']");
+    sandbox.renew(["sync"]).expect(2);
+    let calls = sandbox.records_git_calls();
+    let n_comparisons = || {
+        std::fs::write(&calls, "").expect("the log");
+        sandbox.renew(["sync"]);
+        let log = std::fs::read_to_string(&calls).expect("the log");
+        ["diff-index", "hash-object", " status "].map(|verb| log.matches(verb).count())
+    };
+    wait_for("a sync that reads no file", 120, || (n_comparisons() == [1, 0, 0]).then_some(()));
+    shell(&sandbox, "git -C SANDBOX checkout -q conf/7");
+    sandbox.renew(["sync"]);
+    assert_eq!(shell(&sandbox, "cat SANDBOX/conf/* | uniq").stdout, "good\n");
+}
+
+#[test]
 fn validate_copies_of_a_large_clone_only_what_is_named() {
     let Some(sandbox) = one_pulled() else { return };
     // No text has the name of either file.
@@ -76,7 +108,7 @@ fn files_that_exceed_a_bound_of_compose_are_refused_with_that_cause() {
     sandbox.renew(["sync"]).expect(0);
     let before = sandbox.ids();
     sandbox.commit(&[(".env", &doubling())], "Variables that double");
-    sandbox.renew(["sync", "--json"]).shows(&OUT_OF_MEMORY);
+    sandbox.renew(["sync", "--json"]).expect(1).shows(&OUT_OF_MEMORY);
     let nested = format!("{ONE}x-deep: {}{}\n", "[".repeat(200), "]".repeat(200));
     sandbox.commit(&[(".env", ""), ("compose.yaml", &nested)], "Lists within lists");
     sandbox.renew(["sync", "--json"]).shows(&["input_too_large", "nested"]);

@@ -1,14 +1,14 @@
 //! Finds the paths in which the working tree differs from a commit. Compares content, not times,
 //! and changes nothing in the repository, not even the index.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 
 use serde::{Deserialize, Serialize};
 
 use super::index::IndexEntries;
-use super::memo::{self, Memo};
+use super::memo::{self, Memo, Seen};
 use super::moves::Move;
 use super::worktree_hash::{self, DiskHash};
 use super::{index, sparse};
@@ -46,18 +46,21 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
     if raw.is_empty() && submodules.is_empty() {
         return Ok(Vec::new());
     }
-    let names: BTreeSet<&OsStr> =
+    let names: HashSet<&OsStr> =
         raw.iter().map(|line| &line.name).chain(&submodules).map(OsString::as_os_str).collect();
     let index = index::read(git, &|name| names.contains(name))?;
     if let Some(name) = &index.conflict {
         return Err(unmerged(git, name));
     }
-    let memo = Memo::of(git, target, "differences", raw.iter().map(|line| line.name.as_os_str()));
+    let listed = || raw.iter().map(|line| line.name.as_os_str());
+    let seen = Seen::all(git, listed()).unwrap_or_default();
+    let memo =
+        Memo::of(git, &target.id, "differences", &Vec::from_iter(listed().zip(seen.clone())));
     let recalled = memo.as_ref().and_then(Memo::recall::<Vec<OnDisk>>);
     let is_recalled = recalled.is_some();
     let disk = recalled.map_or_else(|| look_at_disk(git, &raw, &index), Ok)?;
     let mut moves = Vec::new();
-    for (line, found) in raw.iter().zip(&disk) {
+    for (place, (line, found)) in raw.iter().zip(&disk).enumerate() {
         let (indexed, is_left_out) =
             (index.paths.get(&line.name), matches!(found, OnDisk::LeftOut));
         let on_disk = if let OnDisk::Hashed(hash) = found { Some(hash) } else { None };
@@ -70,6 +73,7 @@ pub fn list(git: &Git<'_>, target: &Commit) -> Result<Vec<Move>, Problem> {
             to: line.old.clone(),
             indexed: indexed.cloned(),
             on_disk: on_disk.cloned().map(Box::new),
+            seen: seen.get(place).copied(),
             name: line.name.clone(),
             in_place,
             is_left_out,
@@ -145,6 +149,7 @@ fn of_submodule(git: &Git<'_>, name: OsString, index: &IndexEntries) -> Option<M
         to: Some(blob.clone()),
         indexed: Some(blob.clone()),
         on_disk: None,
+        seen: None,
         name,
         in_place: false,
         is_left_out: false,

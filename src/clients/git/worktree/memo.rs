@@ -23,52 +23,89 @@ use renew_base::sys::time::clock::{Clock, SystemClock};
 
 /// Fewer files are simply read.
 const FILES_MIN: usize = 100;
-/// A pass needs two for the branch, and two for each commit at which files are kept.
+/// A pass needs two for the branch, and three for each commit at which files are kept.
 const MEMOS_MAX: usize = 32;
 const BYTES_MAX: u64 = 64 << 20;
 /// A file that was written more recently may be written again with the same time.
 const SETTLED_AFTER_S: i64 = 2;
 
-pub(super) struct Memo(PathBuf);
+/// The metadata of a path, which was not written just before. All is zero for one that is absent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Seen {
+    identity: [u64; 4],
+    changed: [u64; 2],
+    /// The size, if it is a regular file.
+    pub file_bytes: Option<u64>,
+}
+
+impl Seen {
+    /// Looks at these paths of the working tree. Returns `None` if they are too few for a memo, if one has just
+    /// been written, or in a preview.
+    pub fn all<'n>(
+        git: &Git<'_>,
+        names: impl ExactSizeIterator<Item = &'n OsStr>,
+    ) -> Option<Vec<Seen>> {
+        folder(git).filter(|_| names.len() >= FILES_MIN)?;
+        let now = SystemClock::default().now().timestamp();
+        names.map(|name| Seen::at(&git.top.join(name), now)).collect()
+    }
+
+    fn at(path: &Path, now: i64) -> Option<Seen> {
+        let Ok(meta) = path.symlink_metadata() else { return Some(Seen::default()) };
+        let identity = [meta.mode().into(), meta.uid().into(), meta.gid().into(), meta.ino()];
+        // Untracked files change the times of a folder.
+        let changed = if meta.is_dir() { [0; 2] } else { [meta.ctime(), meta.ctime_nsec()] };
+        let file_bytes = meta.is_file().then_some(meta.len());
+        (changed[0] < now - SETTLED_AFTER_S).then(|| Seen {
+            identity,
+            changed: changed.map(i64::cast_unsigned),
+            file_bytes,
+        })
+    }
+
+    fn add_to(self, facts: &mut Vec<u8>) {
+        for number in self.identity.into_iter().chain(self.changed) {
+            facts.extend_from_slice(&number.to_le_bytes());
+        }
+    }
+}
+
+pub struct Memo(PathBuf);
 
 impl Memo {
-    /// The memo for a `question` about how the files with these `names` stand to a `commit`. There is none
-    /// for a few files, for one that has just been written, or in a preview.
-    pub fn of<'n>(
+    /// The memo for a `question` about how some `files` stand to a `commit`, if there can be one.
+    pub(super) fn of(
         git: &Git<'_>,
-        commit: &Commit,
+        commit: &str,
         question: &str,
-        names: impl ExactSizeIterator<Item = &'n OsStr>,
+        files: &[(&OsStr, Seen)],
     ) -> Option<Memo> {
-        let folder = folder(git).filter(|_| names.len() >= FILES_MIN)?;
+        let folder = folder(git).filter(|_| files.len() >= FILES_MIN)?;
         let mut facts =
             format!("{} {question}\0{}\0", env!("CARGO_PKG_VERSION"), git.top.display())
                 .into_bytes();
-        let (mut files, mut parents) = (git.config_files().to_vec(), BTreeSet::new());
-        for name in names {
-            facts.extend(name.as_bytes().iter().chain(&[0]));
-            parents.extend(Path::new(name).parent().map(Path::as_os_str));
-            files.push(git.top.join(name));
+        let mut parents = Vec::new();
+        for (name, seen) in files {
+            facts.extend_from_slice(name.as_bytes());
+            facts.push(0);
+            seen.add_to(&mut facts);
+            let slash = name.as_bytes().iter().rposition(|byte| *byte == b'/').unwrap_or(0);
+            parents.push(OsStr::from_bytes(&name.as_bytes()[..slash]));
         }
+        parents.dedup();
         let above =
             BTreeSet::from_iter(parents.into_iter().flat_map(|it| Path::new(it).ancestors()));
-        files.extend(
+        let mut others = git.config_files().to_vec();
+        others.extend(
             above.iter().flat_map(|it| [git.top.join(it), git.top.join(it).join(attributes::FILE)]),
         );
-        files.extend(["index", "info/sparse-checkout"].map(|name| git.git_dir.join(name)));
-        files.push(git.common_dir().join("info/attributes"));
-        let settled = SystemClock::default().now().timestamp() - SETTLED_AFTER_S;
-        for file in files {
-            let (identity, content) = match file.symlink_metadata() {
-                Err(_) => ([0; 4], [0; 2]),
-                // Untracked files change the times of a folder.
-                Ok(it) if it.is_dir() => (identity_of(&it), [0; 2]),
-                Ok(it) if it.ctime() >= settled => return None,
-                Ok(it) => (identity_of(&it), [it.ctime(), it.ctime_nsec()].map(i64::cast_unsigned)),
-            };
-            facts.extend(identity.into_iter().chain(content).flat_map(u64::to_le_bytes));
+        others.extend(["index", "info/sparse-checkout"].map(|name| git.git_dir.join(name)));
+        others.push(git.common_dir().join("info/attributes"));
+        let now = SystemClock::default().now().timestamp();
+        for path in others {
+            Seen::at(&path, now)?.add_to(&mut facts);
         }
-        Some(Memo(folder.join(format!("{}-{}", commit.id, sha256(&facts)))))
+        Some(Memo(folder.join(format!("{commit}-{}", sha256(&facts)))))
     }
 
     pub fn recall<T: DeserializeOwned>(&self) -> Option<T> {
@@ -110,8 +147,4 @@ fn all_for(git: &Git<'_>, commit: &str) -> Vec<PathBuf> {
 
 fn folder(git: &Git<'_>) -> Option<PathBuf> {
     git.beside_record("compared")
-}
-
-fn identity_of(meta: &std::fs::Metadata) -> [u64; 4] {
-    [meta.mode().into(), meta.uid().into(), meta.gid().into(), meta.ino()]
 }

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
+use super::memo::{Memo, Seen};
 use super::position::TreePosition;
 use super::worktree_hash::DiskHash;
+use crate::git::handle::Git;
 use crate::git::objects::{Blob, Commit, LINK, SUBMODULE};
 
 /// A move of the working tree: its start, its target and the paths involved.
@@ -35,6 +37,8 @@ pub struct Move {
     pub(in crate::git) indexed: Option<Blob>,
     /// The hash of the file, if it had to be read. The target's blob was the expected content.
     pub(super) on_disk: Option<Box<DiskHash>>,
+    /// The metadata of the path when it was compared, if a memo can rest on that.
+    pub(super) seen: Option<Seen>,
     /// The exact path, which need not be UTF-8.
     pub(in crate::git) name: OsString,
     /// True if the file already matches the target and only the index differs.
@@ -108,6 +112,17 @@ impl Move {
         }
         Some(updated)
     }
+}
+
+/// The memo for a `question` about how the paths of these `changes` stand to a `commit`, if there can be one.
+pub fn memo_of<'m>(
+    git: &Git<'_>,
+    commit: &str,
+    question: &str,
+    changes: impl Iterator<Item = &'m Move>,
+) -> Option<Memo> {
+    let files = changes.map(|change| Some((change.name.as_os_str(), change.seen?)));
+    Memo::of(git, commit, question, &files.collect::<Option<Vec<_>>>()?)
 }
 
 /// Returns the moving paths that have files, except for ancestors and descendants of a path that

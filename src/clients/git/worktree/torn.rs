@@ -33,6 +33,10 @@ pub fn among(
         if let Some(blob) = blob.filter(|blob| blob.is_file())
             && !change.is_formerly_tracked
             && change.written.is_none()
+            && change
+                .seen
+                .and_then(|it| it.file_bytes)
+                .is_none_or(|it| it.is_multiple_of(PAGE_BYTES))
             && let Ok(meta) = git.top.join(&change.name).symlink_metadata()
             && meta.is_file()
             && meta.len().is_multiple_of(PAGE_BYTES)

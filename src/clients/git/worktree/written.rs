@@ -21,7 +21,7 @@ use std::ffi::{OsStr, OsString};
 
 use super::differences::parse_raw;
 use super::memo::Memo;
-use super::moves::{Move, Written};
+use super::moves::{Move, Written, memo_of};
 use super::{index, torn, untracking, worktree_hash};
 use crate::git::handle::Git;
 use crate::git::objects::attributes::Attributes;
@@ -68,7 +68,8 @@ pub fn is_possible(git: &Git<'_>, change: &Move) -> bool {
     change.changes_file()
         && change.indexed.as_ref().is_some_and(Blob::is_file)
         && change.name == *change.path
-        && git.top.join(&change.name).symlink_metadata().is_ok_and(|meta| meta.is_file())
+        && (change.seen.is_some_and(|seen| seen.file_bytes.is_some())
+            || git.top.join(&change.name).symlink_metadata().is_ok_and(|meta| meta.is_file()))
 }
 
 /// Finds those of the `suspects` that have been written, each with the version that was put there last. They are
@@ -89,7 +90,7 @@ pub fn find(
         released.mounts.iter().map(|(path, id)| format!("\0{path}\0{} {}", id.oid, id.is_program)),
     );
     // Only the answer that none is written is kept.
-    let memo = Memo::of(git, target, &question, suspects.iter().map(|it| it.name.as_os_str()));
+    let memo = memo_of(git, &target.id, &question, suspects.iter().copied());
     if let Some(()) = memo.as_ref().and_then(Memo::recall) {
         return Ok(BTreeMap::new());
     }

@@ -9,6 +9,8 @@ use crate::source::path_owners::{covers, overlaps};
 use crate::source::target::short;
 use crate::source::tree_diff::Differences;
 use renew_base::problem::{Cause, Problem};
+use renew_clients::git::worktree::memo::Memo;
+use renew_clients::git::worktree::moves::memo_of;
 use renew_clients::git::worktree::untracking;
 use renew_clients::git::{self, Move, Moves, Written};
 use renew_core::config::Service;
@@ -27,7 +29,18 @@ pub fn move_back(
     check: MoveCheck,
 ) -> Result<(), Problem> {
     let is_wanted = |path: &str| overlaps(paths, path) && !covers(spared, path);
-    go_back(tree, service, &is_wanted, commit, check, Written::Removed)
+    // Each run of a rolled-back service comes here. While the tree differs from the target just as it did when
+    // these paths were last found back, they still are.
+    let differences = tree.diff().get_or_empty();
+    let mut question = format!("back from {}", tree.choice.target.id);
+    question.extend(paths.iter().chain([&String::new()]).chain(spared).flat_map(|it| ["\0", it]));
+    let memo = memo_of(tree.git, commit, &question, differences.all());
+    if let Some(()) = memo.as_ref().and_then(Memo::recall) {
+        return Ok(());
+    }
+    let were_back = go_back(tree, service, &is_wanted, commit, check, Written::Removed)?;
+    memo.filter(|_| were_back).inspect(|memo| memo.keep(&()));
+    Ok(())
 }
 
 /// Like [`move_back`] for files under `git_wins`. They are saved and reset even if the
@@ -39,10 +52,11 @@ pub fn reset_written(
     commit: &str,
     check: MoveCheck,
 ) -> Result<(), Problem> {
-    go_back(tree, service, &|path| overlaps(paths, path), commit, check, Written::Kept)
+    go_back(tree, service, &|path| overlaps(paths, path), commit, check, Written::Kept).map(drop)
 }
 
-/// A consent covers the contested files, and those that are written in the way `also`.
+/// A consent covers the contested files, and those that are written in the way `also`. Returns true if
+/// no wanted file differed from the `commit`.
 fn go_back(
     tree: &Worktree<'_>,
     service: &Service,
@@ -50,8 +64,8 @@ fn go_back(
     commit: &str,
     check: MoveCheck,
     also: Written,
-) -> Result<(), Problem> {
-    let Some(repository) = &tree.repository else { return Ok(()) };
+) -> Result<bool, Problem> {
+    let Some(repository) = &tree.repository else { return Ok(false) };
     let (name, id) = (service.name.as_str(), short(commit));
     let Some(target) = tree.git.commit(commit)? else {
         return Err(Problem::setup(
@@ -69,6 +83,9 @@ fn go_back(
     let Differences { moves, kept } = tree
         .diff()
         .set_written_apart(&target, Arc::new(formerly_tracked.protect(tree.git, changes)))?;
+    if !moves.iter().chain(kept.iter()).any(|it| it.changes_file() && is_wanted(&it.path)) {
+        return Ok(true);
+    }
     let is_due = |it: &Move| it.written == Some(also) && is_wanted(&it.path);
     let (due, kept): (Vec<Move>, Vec<Move>) = kept.iter().cloned().partition(is_due);
     let changes = tree.diff().with_consents(name, Arc::new([&moves[..], &due].concat()));
@@ -96,7 +113,7 @@ fn go_back(
         .partition(|change| change.to.is_none() && formerly_tracked.paths.contains(&change.path));
     untrack_again(tree, service, &tracked_again, check)?;
     if moving.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let lock = repository.lock()?;
     check(tree, &target, &moving)?;
@@ -116,7 +133,7 @@ fn go_back(
     // `go_back` does not correct git's index. A move to the target with no files does that.
     let remaining = tree.diff().get()?;
     tree.move_tree(tree.git, &[], &Vec::from_iter(remaining.all()))?;
-    Ok(())
+    Ok(false)
 }
 
 /// Takes formerly tracked `files` out of the index again, in a rollback.
