@@ -49,9 +49,10 @@ impl Offer {
     fn for_operand(command: &Command) -> Offer {
         match command.operands {
             Operands::None | Operands::Word => Offer::Nothing,
-            Operands::Service | Operands::Services | Operands::ServiceAndArguments => {
-                Offer::Services
-            }
+            Operands::Service
+            | Operands::Services
+            | Operands::ServiceAndWord
+            | Operands::ServiceAndArguments => Offer::Services,
             Operands::Keyword(words) => Offer::Keywords(words),
             Operands::KeywordOrHosts(words) => Offer::HostsAnd(words),
         }
@@ -122,7 +123,9 @@ fn zsh(commands: &[Command]) -> String {
         let offer = zsh_offer(Offer::for_operand(command));
         match (command.operands, command.operands.limit()) {
             (_, 0) => {}
-            (Operands::Keyword(_), _) => words.push(format!("':word:{offer}' '*:word:()'")),
+            (Operands::Keyword(_) | Operands::ServiceAndWord, _) => {
+                words.push(format!("':word:{offer}' '*:word:()'"))
+            }
             (_, 1) => words.push(format!("':word:{offer}'")),
             _ => words.push(format!("'*:word:{offer}'")),
         }

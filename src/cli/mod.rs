@@ -15,6 +15,7 @@ mod helper;
 mod history;
 mod init;
 mod invite;
+mod job;
 mod launcher;
 mod leave;
 mod man;
@@ -64,6 +65,7 @@ const COMMANDS: &[Command] = &[
     history::COMMAND,
     outdated::COMMAND,
     compose::COMMAND,
+    job::COMMAND,
     pause::COMMAND,
     rollback::COMMAND,
     restore::COMMAND,

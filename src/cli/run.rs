@@ -178,6 +178,9 @@ fn start_daemon(
         poll,
         check_tags,
         watch_sites,
+        tend_jobs: |config, service| {
+            renew_reconcile::jobs::tend(&clients(&CLOCK, config, Stop::default()), config, service)
+        },
         clock: Arc::new(*CLOCK),
         inbox,
     };

@@ -24,7 +24,7 @@ use renew_core::decide::plan::Step;
 use renew_core::events::{self, Event};
 use renew_core::state::StateDir;
 use renew_core::state::runs::last_run::Runner;
-use renew_reconcile::{PassRequest, Report, Restart, Synced};
+use renew_reconcile::{PassRequest, Report, Restart, Synced, jobs};
 use renew_stacks::source::target::incoming_config;
 
 /// The `sync` command.
@@ -54,7 +54,7 @@ const WAIT: Flag =
 /// Acts past windows and back-offs.
 pub const NOW: Flag = Flag::switch(
     "--now",
-    "wait for no window, back-off or image_min_age; a pause, a hold, a quarantine and the health of other hosts still count",
+    "wait for no window, back-off or image_min_age, and stop a job that is in the way; a pause, a hold, a quarantine and the health of other hosts still count",
 );
 
 const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--now] [--wait]
@@ -62,7 +62,8 @@ const HELP: &str = "Usage: renew [--config PATH] sync [NAME]... [--dry-run] [--n
 
 Brings the stacks in step with the repository, once: fetches, compares what
 runs with what git declares, and changes only what differs. All other
-containers are left alone. Run it from cron or a systemd timer.
+containers are left alone. Then it starts the jobs that are due, and judges
+those that have ended. Run it from cron or a systemd timer.
 
 {options}
 
@@ -213,8 +214,14 @@ pub(super) fn pass(file: &ConfigFile, args: &SyncArgs, signals: &Signals) -> Pas
         true => plan(&clients, first, args),
         false => {
             let state = StateDir::at(&first.config.state_dir);
-            progress::around(&state, || sync(&clients, first, file, args))
-                .inspect_err(|_| self_update::excuse_mistake(file))
+            let passed = progress::around(&state, || sync(&clients, first, file, args));
+            // This comes last, so that a change which has waited goes first. It needs no forge.
+            if let Ok(PassReport { config: Some(config), .. }) = &passed
+                && !container::is_helper()
+            {
+                jobs::tend_all(&clients, config, &load::selected(config, &args.services));
+            }
+            passed.inspect_err(|_| self_update::excuse_mistake(file))
         }
     }
 }

@@ -8,6 +8,7 @@ mod handlers;
 mod healing;
 mod health_poll;
 mod heartbeat;
+mod jobs;
 mod listener;
 mod log_lines;
 mod orders;
@@ -43,6 +44,7 @@ use component_events::ComponentEvents;
 use discovery::Newcomers;
 use healing::ListenToEngine;
 use health_poll::PollEngine;
+use jobs::TendJobs;
 use listener::WebListener;
 use outdated::CheckTags;
 use pace::PublishPace;
@@ -100,6 +102,7 @@ pub struct Setup<'a> {
     pub poll: PollEngine,
     pub check_tags: CheckTags,
     pub watch_sites: WatchSites,
+    pub tend_jobs: TendJobs,
     /// Runs the passes of pushes. Without it the daemon takes none.
     pub pushes: Option<Box<dyn PushPasses>>,
     /// The source of time.
@@ -168,7 +171,8 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
         sites::ensure(&mut supervisor, &daemon.shared, setup.watch_sites);
         updates.follow(&mut supervisor, &daemon.config);
         let due = daemon.scheduler.wake_at();
-        let Daemon { config, shared, sender, .. } = &daemon;
+        let Daemon { config, shared, sender, clock, .. } = &daemon;
+        jobs::follow(&mut supervisor, shared, clock, sender, setup.tend_jobs);
         healing::ensure(&mut supervisor, config, &listen_to_engine, shared, sender);
         let wait = pace.limit(daemon.idle_time(), daemon.clock.monotonic());
         // The daemon holds a sender itself, so the only error is the timeout.

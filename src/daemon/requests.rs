@@ -40,7 +40,7 @@ pub enum Message {
     Control(ControlRequest),
     /// A webhook asks for a run of these services.
     Webhook(Vec<String>),
-    /// A trial needs a run of these services.
+    /// A trial or a job needs a run of these services.
     Wanted(Vec<String>),
     /// Stop for another version of renew, once nothing is being applied.
     MakeRoom(Succession),

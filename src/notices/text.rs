@@ -56,6 +56,9 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
     if let Some(change) = change.filter(|_| line.level != EventLevel::Info) {
         quote_programs(change, markup, &mut output);
     }
+    if let Some(of_job) = &line.output {
+        quote_output(&of_job.compose_service, of_job, markup, &mut output);
+    }
     // Advice is left out if the message has it already, or if it only leads to the quoted output.
     let is_said = |part: &&str| {
         part.starts_with('`') && line.msg.ends_with(part)

@@ -14,6 +14,7 @@ mod compose_up;
 mod drain;
 mod extra_networks;
 mod from_worktree;
+pub mod job;
 pub mod launch;
 mod leftovers;
 pub mod networks;

@@ -12,6 +12,7 @@
 //! - `moved_data`: data whose place has changed, and where a rollback finds it.
 //! - `handover`, `takeover`: ports and names that change service; containers that others created.
 //! - `snapshots`: copies users' data before a change, and restores it.
+//! - `jobs`: starts and judges the compose services that run on a schedule.
 //! - `scripts`: runs `pre_script` and `clean_script`.
 //! - `apply`: carries out a plan; the only module that changes containers.
 //! - `preflight`: the checks before anything stops.
@@ -32,6 +33,7 @@ mod engine_events;
 mod handover;
 mod helper;
 mod images;
+pub mod jobs;
 mod moved_data;
 mod observe;
 mod operator;

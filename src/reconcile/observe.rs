@@ -52,8 +52,8 @@ use renew_clients::docker::temporary_name::is_temporary;
 use renew_core::config::Service;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{
-    Action, ContainerFact, ContainerState, Definition, Desired, ImageFact, Mount, Observed,
-    ServiceKey,
+    Action, ContainerFact, ContainerState, Definition, Desired, DesiredService, ImageFact, Mount,
+    Observed, ServiceKey,
 };
 use renew_core::state::repository::torn_files;
 use renew_core::state::{Record, ServiceRecord};
@@ -181,7 +181,7 @@ pub fn observe(
     // List the containers, and note what the record says of their compose services. This comes
     // before the attempts are entered as released.
     let began = clients.clock.now();
-    let (containers, outgoing) = list(cx, stacks, effective)?;
+    let (containers, outgoing) = list(cx, stacks, effective, record)?;
     let mut joins = Joins::new(clients, desired, cx.replaced());
     let abandoned = abandoned_additions(desired, record, &containers);
     let stopped_orphans = StoppedOrphans::among(&cx.state, &containers);
@@ -358,11 +358,17 @@ fn list(
     cx: &Context<'_>,
     stacks: &Stacks,
     wanted: &Desired,
+    record: &Record,
 ) -> Result<(Vec<Container>, Vec<Container>), Problem> {
     let mut containers = Vec::new();
     for project in stacks.projects() {
         containers.extend(cx.clients.observed_containers(&project)?);
     }
+    // Somebody has turned the profile of a job on by hand. That container is theirs.
+    containers.retain(|it| {
+        let had_containers = || record.service(&it.key()).is_some_and(|past| past.replicas > 0);
+        !wanted.service(&it.key()).is_some_and(DesiredService::is_job) || had_containers()
+    });
     // Compose removes the highest numbers first, and so does renew.
     containers.sort_by_key(|c| (c.compose_service.clone(), c.number));
     let old = containers.iter().filter(|it| outgoing::is_outgoing(it, &containers));

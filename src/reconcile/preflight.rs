@@ -82,16 +82,16 @@ impl Preflight<'_> {
         if obstacle.is_some() {
             return Ok(obstacle);
         }
-        for check in [
+        let of_all = [
             drivers::check_dropped,
             images::check_platform,
             networks::check,
             networks::check_volumes,
-            addresses::check,
-            names::check,
-            duplicate_project::check,
-            ports::check,
-        ] {
+        ];
+        // The container of a job has a name of its own and no ports, and is not there yet.
+        let of_lasting = [addresses::check, names::check, duplicate_project::check, ports::check];
+        let of_lasting = of_lasting.into_iter().filter(|_| !candidate.declared.is_job());
+        for check in of_all.into_iter().chain(of_lasting) {
             if let Some(problem) = check(self, candidate)? {
                 return Ok(Some(problem));
             }

@@ -69,6 +69,11 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         for (name, service) in &desired.services {
             let key = ServiceKey::new(&desired.project, name);
             let past = old.service(&key);
+            // Its next run would get more of the host than `contained` now allows.
+            let is_unchanged = past.is_some_and(|it| it.definition_sha256 == service.definition);
+            if service.is_job() && is_unchanged && !service.policy.beyond.is_empty() {
+                continue;
+            }
             let fresh = record_service(deployment, stack, &key, service);
             if fresh.is_none() {
                 deployment.carry_over_attempt(&mut record, old, &key);
@@ -145,6 +150,13 @@ fn record_service(
         return past.cloned();
     }
     let mut now = current(deployment, stack, key, declared, past)?;
+    if declared.is_job() {
+        // No container tells its image.
+        let given = deployment.observation.observed.image_of(key, &declared.image);
+        let given = given.filter(|_| action.schedules()).and_then(|it| it.local_id.clone());
+        now.image_id = given.or_else(|| Some(past?.image_id.clone()))?;
+        now.image_digests = digests(deployment.observation, &now.image_id, past);
+    }
     // A one-shot stays completed while somebody else runs it again.
     now.completed |= action.step == Step::Nothing
         && declared.lifetime.may_end()

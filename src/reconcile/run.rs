@@ -68,7 +68,7 @@ use renew_core::config::Service;
 use renew_core::state::repository::commits;
 use renew_core::state::runs::compared::Compared;
 use renew_core::state::runs::skipped;
-use renew_core::state::{Record, ServiceLock};
+use renew_core::state::{JobsLock, Record, ServiceLock};
 use renew_stacks::stack::secrets::of_service;
 use scope::{LockedRecord, RunScope};
 use sites::overtaking::Overtaker;
@@ -298,6 +298,7 @@ struct Locked {
     traffic: RefCell<Vec<Traffic>>,
     /// How the compose services compare with git after the run. It is stored when the run ends.
     compared: RefCell<Option<Compared>>,
+    jobs_lock: RefCell<Option<JobsLock>>,
 }
 
 impl Run {
@@ -383,10 +384,10 @@ impl Run {
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
             log::warn!("{name}: stopped a process that a killed run had left behind");
         }
-        let (record, traffic, compared) = Default::default();
+        let (record, state, traffic, compared, jobs_lock) = Default::default();
         let tracker = Some(Tracker::new(&cx.state, name, &cx.target.tree));
-        let locked =
-            Locked { tracker, lock, began: clock.now(), record, state: None, traffic, compared };
+        let began = clock.now();
+        let locked = Locked { tracker, lock, began, record, state, traffic, compared, jobs_lock };
         let locked = self.locked.insert(Box::new(locked));
         // Use a shared poll of the engine only if it is newer than the state of this service.
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
@@ -420,7 +421,9 @@ impl Locked {
         // Take another sample of the traffic, if one is due.
         self.traffic.get_mut().iter_mut().for_each(|traffic| traffic.poll_if_due(cx.clients));
         let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
-        let scope = RunScope { traffic, compared, ..RunScope::sync(cx, service, &self.lock) };
+        let jobs_lock = Some(&self.jobs_lock);
+        let scope =
+            RunScope { traffic, compared, jobs_lock, ..RunScope::sync(cx, service, &self.lock) };
         let mut record = LockedRecord::new(scope, &self.lock, &mut self.record);
         cx.clients.tracker.replace(self.tracker.take());
         let turn = advance(scope, &mut record, &mut self.state);

@@ -180,7 +180,7 @@ fn find_unrecorded(
 ) -> Result<Vec<Unrecorded>, Problem> {
     let (project, model) = (stack.project(), stack.model());
     let mut unknown =
-        model.services().map(|(name, _)| name).filter(|name| !is_known(record, project, name));
+        model.without_jobs().map(|(name, _)| name).filter(|name| !is_known(record, project, name));
     let Some(first) = unknown.next() else { return Ok(Vec::new()) };
     let engine = cx.clients.engine()?;
     let mut all = engine.containers(project)?;

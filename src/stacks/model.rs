@@ -87,9 +87,14 @@ impl<'m> Model<'m> {
         })
     }
 
-    /// The active compose services.
+    /// The active compose services, and the jobs.
     pub fn services(&self) -> impl Iterator<Item = (&'m String, ServiceView<'m>)> + use<'m> {
         self.section("services").map(|(name, keys)| (name, ServiceView::new(keys)))
+    }
+
+    /// The same without the jobs, which have no container between their runs.
+    pub fn without_jobs(&self) -> impl Iterator<Item = (&'m String, ServiceView<'m>)> + use<'m> {
+        self.services().filter(|(_, service)| !service.is_job())
     }
 
     /// The entries of a top-level section, by name.
@@ -133,8 +138,8 @@ impl<'m> Model<'m> {
         &self.0[KEY]
     }
 
-    /// The names under the top-level `jobs`. Compose labels the container of a job like that of a service.
-    pub fn jobs(&self) -> impl Iterator<Item = &'m String> + use<'m> {
+    /// The names under compose's own top-level `jobs`. It labels their containers like those of a service.
+    pub fn compose_jobs(&self) -> impl Iterator<Item = &'m String> + use<'m> {
         self.0["jobs"].as_object().into_iter().flat_map(|jobs| jobs.keys())
     }
 
@@ -248,7 +253,7 @@ impl<'m> Model<'m> {
 
     /// The profiles of the active services.
     pub fn profiles(&self) -> Vec<String> {
-        let named = self.services().flat_map(|(_, service)| service.0["profiles"].as_array());
+        let named = self.without_jobs().flat_map(|(_, service)| service.0["profiles"].as_array());
         let named = named.flatten().filter_map(Value::as_str).map(str::to_owned);
         named.collect::<BTreeSet<String>>().into_iter().collect()
     }
@@ -287,7 +292,8 @@ impl<'m> Model<'m> {
             lifetime: self.lifetime(name, service),
             policy,
             container_name: service.container_name().map(str::to_owned),
-            ties: sharing::ties(service),
+            // Each run of a job joins the containers that are there at its time.
+            ties: if service.is_job() { Vec::new() } else { sharing::ties(service) },
         }
     }
 
@@ -325,10 +331,10 @@ impl<'m> Model<'m> {
     /// The definition of a service with everything it refers to, keys in order.
     pub fn definition(&self, service: ServiceView<'_>) -> Value {
         let mut own = service.0.as_object().cloned().unwrap_or_default();
-        // Of the `x-` keys only one of renew's counts, which has the ids of the mounted images.
+        // Of the `x-` keys only renew's count: the ids of the mounted images, and the timing of a job.
         own.retain(|key, _| {
             !NOT_DEFINITION.contains(&key.as_str()) && !key.starts_with("x-")
-                || key == ServiceRecord::MOUNTED_IMAGES
+                || [ServiceRecord::MOUNTED_IMAGES, ServiceRecord::JOB].contains(&key.as_str())
         });
         if let Some(deploy) = own.get_mut("deploy").and_then(Value::as_object_mut) {
             deploy.remove("replicas");
@@ -382,6 +388,7 @@ impl<'m> Model<'m> {
     pub fn stated_lifetime(&self, name: &str, service: ServiceView<'_>) -> Option<Lifetime> {
         let policy = service.0["deploy"]["restart_policy"]["condition"].as_str();
         match policy.or_else(|| service.0["restart"].as_str()) {
+            _ if service.is_job() => Some(Lifetime::Scheduled),
             _ if self.is_awaited(name) => Some(Lifetime::OneShot),
             Some("no" | "none") => Some(Lifetime::Either),
             Some("always" | "unless-stopped" | "any") => Some(Lifetime::Lasting),

@@ -16,6 +16,7 @@ pub mod export;
 mod failure;
 mod input_set;
 pub mod inputs;
+pub mod jobs;
 pub mod kept_output;
 pub mod plain_files;
 pub mod profiles;
@@ -28,11 +29,12 @@ pub mod spec;
 mod state_paths;
 pub mod unset_uses;
 pub mod unset_variables;
+mod version;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -57,8 +59,6 @@ use renew_base::key_text::KeyText;
 use renew_base::problem::Problem;
 use renew_base::secrets::SecretScope;
 use renew_base::sys::sha256::sha256;
-use renew_base::sys::threads::mutex::locked;
-use renew_base::sys::threads::overlap::overlap;
 use renew_clients::docker::compose::{Compose, Scope, TempFile, with_all_required};
 use renew_clients::git::{self, Commit, EntryKind, Git, Listing};
 use renew_core::config::Service;
@@ -267,7 +267,7 @@ impl<'a> Resolver<'a> {
         let scope = self.scope(export, spec, copy.as_ref())?;
         // Export the stack's files. A detour points variables such as `PWD` at the export.
         let (detour, scanned) = self.prepare_inputs(export, spec, &scope)?;
-        let (compose_version, output, opened) = self.watched_config(export, &detour.scope)?;
+        let (compose_version, output, opened) = self.watched_config(export, spec, &detour.scope)?;
         // Refuse a read through a link out of the tree. Retry if the export lacked a file.
         let message = output.as_ref().err().map_or("", |problem| problem.message.as_str());
         if let Some(problem) = export.links().escape_problem(&opened.escaping, message) {
@@ -341,10 +341,13 @@ impl<'a> Resolver<'a> {
     fn watched_config(
         &self,
         export: &Export,
+        spec: &StackSpec,
         scope: &Scope,
     ) -> Result<(String, ConfigOutput, Opened), Problem> {
         let watch = export.watch();
-        let (version, output) = self.version_and_config(scope);
+        let compose = self.compose;
+        let (version, output) =
+            version::beside(compose, &self.memory.version, || jobs::config(compose, spec, scope));
         // This error comes first: if the program is not compose, its other output explains nothing.
         let version = version?;
         let opened = match watch.and_then(|watch| watch.opened()) {
@@ -370,7 +373,7 @@ impl<'a> Resolver<'a> {
         let export = self.export()?;
         let resolve = &|scope: &Scope| {
             self.check_stand_ins(spec, scope, texts)?;
-            let (text, _) = self.compose.config(scope, DEADLINE)?;
+            let (text, _) = jobs::config(self.compose, spec, scope)?;
             Ok(self.read_model(export, detour, scope, &text)?.0)
         };
         let (compose, scope, temp) = (self.compose, &detour.scope, &*self.temp);
@@ -480,21 +483,5 @@ impl<'a> Resolver<'a> {
             Some(repository) => repository.read_with_repair(|_| work()),
             None => work(),
         }
-    }
-
-    /// Runs `docker compose config`, and `docker compose version` unless the version is known. They
-    /// run in parallel because each process takes longer than all the rest of resolving.
-    fn version_and_config(&self, scope: &Scope) -> (Result<String, Problem>, ConfigOutput) {
-        // The versions by executable. In the daemon each service has a resolver of its own.
-        static ASKED: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
-        let compose = self.compose;
-        let asked = locked(&ASKED).get(&compose.executable()).cloned();
-        if let Some(version) = self.memory.version.get().or(asked.as_ref()) {
-            return (Ok(version.clone()), compose.config(scope, DEADLINE));
-        }
-        let (output, version) = overlap(|| compose.config(scope, DEADLINE), || compose.version());
-        let version = version.map(|version| self.memory.version.get_or_init(|| version).clone());
-        locked(&ASKED).extend(version.clone().map(|version| (compose.executable(), version)));
-        (version, output)
     }
 }

@@ -291,6 +291,7 @@ mod tests {
                 files: Vec::new(),
                 profiles: Vec::new(),
                 project: None,
+                has_jobs: true,
                 variable_files: Vec::new(),
             };
             let resolved = json!({

@@ -12,7 +12,8 @@ pub struct ConditionWords {
     /// The service concerned; `None` for renew as a whole.
     pub service: Option<String>,
     /// That of an [error](errors.md), or `not_running`, `down`, `held`, `paused`, `gate` (too
-    /// few peers), `refused`, `backup_overdue`, `stop_overdue`, `rerun_failed`, `was_unhealthy`, or `lease_` and the state of a slot.
+    /// few peers), `refused`, `backup_overdue`, `stop_overdue`, `rerun_failed`, `was_unhealthy`,
+    /// `job_failed`, `job_too_long`, `job_missed`, or `lease_` and the state of a slot.
     pub reason: String,
     /// Description of the condition.
     pub message: String,

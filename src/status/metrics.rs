@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, Local, Utc};
 
+use super::jobs::JobPart;
 use super::{HostStatus, Live, ServiceStatus};
 use exposition::Exposition;
 use renew_base::problem::{Cause, Owner};
@@ -73,6 +74,23 @@ const PER_SERVICE: &[ServiceMetric] = &[
         |facts| Some(facts.totals.downtime_ms as f64 / 1000.0)),
 ];
 
+/// The same for a metric of each job.
+type JobMetric = (&'static str, &'static str, fn(&JobPart<'_>) -> Option<f64>);
+
+#[rustfmt::skip] // A table: one metric, two lines.
+const PER_JOB: &[JobMetric] = &[
+    ("job_failing", "1 if a job needs a human.",
+        |job| Some(job.failure.is_some().into())),
+    ("job_running", "1 while a job runs.",
+        |job| Some(job.running_since.is_some().into())),
+    ("job_last_success_timestamp_seconds", "End of the last run of a job that has succeeded.",
+        |job| job.last_success.map(|it| seconds(it.at))),
+    ("job_last_success_duration_seconds", "Time that this run took.",
+        |job| job.last_success.map(|it| it.duration_ms as f64 / 1000.0)),
+    ("job_next_run_timestamp_seconds", "Time at which a job is due next.",
+        |job| job.next.map(seconds)),
+];
+
 /// Renders the metrics of the stored state, and those of a daemon's live status.
 pub fn text(config: &Config, status: &HostStatus) -> String {
     let mut out = Exposition::default();
@@ -92,6 +110,7 @@ pub fn text(config: &Config, status: &HostStatus) -> String {
     services(&mut out, &all);
     answers(&mut out, status);
     sites(&mut out, status);
+    jobs(&mut out, status);
     if let Some(last) = status.outdated() {
         outdated(&mut out, &last);
     }
@@ -185,6 +204,21 @@ fn sites(out: &mut Exposition, status: &HostStatus) {
             answers.sites.sites.iter().map(|(site, it)| (record.hide_secrets(site), it.state()));
         for (site, state) in BTreeSet::from_iter(states) {
             out.sample(&[("service", name), ("site", &site), ("state", state)], 1);
+        }
+    }
+}
+
+fn jobs(out: &mut Exposition, status: &HostStatus) {
+    let all = Vec::from_iter(status.services.iter().map(|it| (&it.name, JobPart::all(it))));
+    for (name, help, value) in PER_JOB {
+        out.family(name, help);
+        for (service, job) in
+            all.iter().flat_map(|(name, jobs)| jobs.iter().map(move |it| (name, it)))
+        {
+            // Prometheus has a label `job` of its own.
+            let (project, member) =
+                (("project", job.project), ("compose_service", job.compose_service));
+            value(job).inspect(|it| out.sample(&[("service", service), project, member], it));
         }
     }
 }

@@ -7,6 +7,7 @@ mod conditions;
 mod host;
 mod host_scan;
 mod images;
+pub mod jobs;
 pub mod leases;
 mod live;
 pub mod metrics;

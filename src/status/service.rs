@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::answer_parts::AnswersPart;
 use super::condition_words::ConditionWords;
 use super::images::{self, ImagePart};
+use super::jobs::JobPart;
 use super::snapshots::{OrderPart, ShownSnapshots, SnapshotPart};
 use super::waits::is_overtaken;
 use renew_base::problem::{Cause, Problem};
@@ -24,6 +25,7 @@ use renew_core::state::containers::left_running;
 use renew_core::state::history::{
     HistoryEntry, PendingService, ProblemSince, RunStatus, StoredProblem, UncheckedImage,
 };
+use renew_core::state::jobs::{Job, Jobs};
 use renew_core::state::record::approvals::ApprovalRequest;
 use renew_core::state::record::consent::ConsentRequest;
 use renew_core::state::repository::head::Head;
@@ -60,6 +62,8 @@ pub struct ServiceStatus {
     pub(super) unhealthy: Option<OpenProblem>,
     /// The build that is running for it.
     pub building: Option<RunningBuild>,
+    /// What has become of its jobs.
+    pub(super) jobs: Vec<Job>,
     /// What became of it, if it has left the configuration.
     pub removal: Option<String>,
     /// Its snapshots, and the data that was set aside.
@@ -102,6 +106,8 @@ pub struct ServicePart<'s> {
     left_down: &'s [LeftDown],
     /// The [build](build.md) that is running for it.
     building: Option<&'s RunningBuild>,
+    /// Its jobs on this host.
+    jobs: Vec<JobPart<'s>>,
     /// The number of the current release; 0 before the first.
     release: u64,
     /// The commit of that release.
@@ -207,7 +213,9 @@ impl ServiceStatus {
         let (answers, record) = ServiceAnswers::read(state, &name, head, now)?;
         let windows = service.with_settings(&record.settings.latest).windows;
         let history = History::read(state, &name)?;
+        let jobs = record.jobs().next().map_or(Ok(None), |_| Jobs::of(state, &name))?;
         Ok(ServiceStatus {
+            jobs: jobs.unwrap_or_default().all,
             copies: ShownSnapshots::of(state, &name, &record, &history),
             history,
             record,
@@ -387,6 +395,7 @@ impl ServiceStatus {
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
             building: self.building.as_ref(),
+            jobs: JobPart::all(self),
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),

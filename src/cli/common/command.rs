@@ -48,6 +48,8 @@ pub enum Operands {
     Service,
     /// Any number of names of services.
     Services,
+    /// The name of a service, and one more word.
+    ServiceAndWord,
     /// At most one word, which no shell can complete.
     Word,
     /// Any number of words. A shell offers these for the first one; the command checks them.
@@ -64,6 +66,7 @@ impl Operands {
         match self {
             Operands::None => 0,
             Operands::Service | Operands::Word | Operands::ServiceAndArguments => 1,
+            Operands::ServiceAndWord => 2,
             Operands::Services | Operands::Keyword(_) | Operands::KeywordOrHosts(_) => usize::MAX,
         }
     }

@@ -96,10 +96,7 @@ fn compare(
     for (key, entry) in before {
         let is_own = key.split_once(' ').is_none_or(|(_, names)| names == asked);
         let checked = has_begun && key.starts_with('~') && is_own
-            || report
-                .services
-                .iter()
-                .any(|it| it.name == *key || watches(&it.name).iter().any(|(_, own)| own == key));
+            || report.services.iter().any(|it| key.split(':').next() == Some(&it.name));
         let is_open = ledger.iter().any(|it| it.concern == Concern::Service(key.clone()));
         if checked && !is_open && !found.contains_key(key) {
             after.remove(key);
@@ -216,20 +213,14 @@ fn watched_problems<'a>(
                 open,
             ))
         }
-        concern => {
-            let run = report.services.iter().find(|it| concern.service() == Some(&it.name))?;
-            let (_, key) = watches(&run.name).into_iter().find(|(own, _)| own == concern)?;
-            Some((key, run.name.as_str(), open))
+        // What is watched of a service, such as `shop/health`, has the key `shop:health`.
+        Concern::Service(name) => {
+            let (service, part) = name.split_once('/')?;
+            let run = report.services.iter().find(|it| it.name == service)?;
+            Some((format!("{service}:{part}"), run.name.as_str(), open))
         }
+        _ => None,
     })
-}
-
-/// What is watched of a service, each with its key.
-fn watches(service: &str) -> [(Concern, String); 2] {
-    [
-        (Concern::of_health(service), format!("{service}:health")),
-        (Concern::of_stops(service), format!("{service}:stops")),
-    ]
 }
 
 /// Returns true if a mail has `said` the latest news of a problem that is `open` in the ledger. That does not

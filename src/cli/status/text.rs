@@ -9,6 +9,7 @@ use crate::cli::printing::screen::{Screen, Tone};
 use crate::cli::printing::table::Table;
 use crate::cli::printing::untrusted_text;
 use crate::cli::printing::untrusted_text::one_line;
+use crate::status::jobs::JobPart;
 use crate::status::time::{ago, ahead, day, minute};
 use crate::status::{
     Condition, HostStatus, Overview, PushStatus, ServiceStatus, UpdateStatus, Urgency,
@@ -87,6 +88,7 @@ fn page(
         screen.say(&pending(status)),
         screen.say(&suspended(status)),
         screen.say(&inactive(status)),
+        screen.say(&jobs(rows, status)),
         screen.say(&copies(status, rows, detail)),
         screen.say(&put_aside(&status.put_aside)),
         list("Warnings:\n", Tone::Waiting, &with(Urgency::Warning), screen),
@@ -98,6 +100,16 @@ fn page(
     }
     parts.retain(|part| !part.is_empty());
     parts.join("\n")
+}
+
+/// Lists the jobs of the services that have `rows`.
+fn jobs(rows: &[&ServiceStatus], status: &Overview) -> Vec<String> {
+    let of_service = |service: &&ServiceStatus| {
+        let describe =
+            |job: &JobPart<'_>| format!("{}: the job {}", service.name, job.describe(status.at));
+        Vec::from_iter(JobPart::all(service).iter().map(describe))
+    };
+    rows.iter().flat_map(of_service).collect()
 }
 
 fn pushed(PushStatus { commit, at, message, .. }: &PushStatus) -> String {

@@ -112,10 +112,20 @@ impl<'a> Compose<'a> {
     /// Fails if compose cannot resolve the files; the message is compose's own, and may hold values
     /// of env files: see `secrets`.
     pub fn config(&self, scope: &Scope, deadline: Duration) -> Result<(Vec<u8>, String), Problem> {
+        self.config_of(scope, &BTreeSet::new(), deadline)
+    }
+
+    /// The same, narrowed to these compose `services` and what they depend on. Their profiles count as on.
+    pub fn config_of(
+        &self,
+        scope: &Scope,
+        services: &BTreeSet<String>,
+        deadline: Duration,
+    ) -> Result<(Vec<u8>, String), Problem> {
         let job = self.scoped(scope, deadline).args(["config", "--format", "json"]);
-        let done = match self.run_config(&job, scope) {
+        let done = match self.run_config(&naming(job, services), scope) {
             Err(problem) if foreign::compose::cannot_print_ssh_key(&problem.message) => {
-                self.config_with_ssh_keys(scope, deadline)?
+                self.config_with_ssh_keys(scope, services, deadline)?
             }
             done => done?,
         };
@@ -132,7 +142,7 @@ impl<'a> Compose<'a> {
         let mut done =
             self.run_bounded(&self.scoped(scope, deadline).args(["config", "--format", "json"]))?;
         if foreign::compose::cannot_print_ssh_key(&done.complaint()) {
-            done = self.config_with_ssh_keys(scope, deadline)?;
+            done = self.config_with_ssh_keys(scope, &BTreeSet::new(), deadline)?;
         }
         let output = done.complaint();
         Ok((done.ok().then_some(done.stdout), output))
@@ -300,6 +310,11 @@ impl<'a> Compose<'a> {
             // An `.env` could turn this on, but only the plan may remove containers.
             .env("COMPOSE_REMOVE_ORPHANS", "false")
     }
+}
+
+/// Ends the arguments of a `job` with the names of compose `services`, if there are any.
+fn naming(job: Job, services: &BTreeSet<String>) -> Job {
+    if services.is_empty() { job } else { job.arg("--").args(services) }
 }
 
 fn accepted(done: Done, scope: &Scope) -> Result<Done, Problem> {

@@ -90,6 +90,17 @@ pub(super) static OUTDATED_EXCLUDE: ConfigField = field(
 )
 .commit_may(Set);
 
+/// The keys of a job, which only `x-renew` has too.
+#[rustfmt::skip] // A table: one field, two lines.
+pub(super) static OF_JOB: [ConfigField; 3] = [
+    field("services[].jobs.*.schedule", FieldType::Schedule, Required,
+        "times at which the compose service of this name runs as a job; it needs a profile that is off").commit_may(Set),
+    field("services[].jobs.*.hosts", FieldType::List(&FieldType::HostGlob), Described("every host of the stack"),
+        "names of the hosts that run the job, with `*` and `?`").commit_may(Set),
+    field("services[].jobs.*.timeout", FieldType::duration(1), Nothing,
+        "time after which a run of the job is stopped, and has failed").commit_may(Set),
+];
+
 const fn field(
     path: &'static str,
     kind: FieldType,
@@ -387,6 +398,6 @@ static TABLE: &[ConfigField] = &[
 /// Finds a field by its path; a path under `defaults` is that of the services' field.
 pub fn find(path: &str) -> Option<&'static ConfigField> {
     static BY_PATH: LazyLock<HashMap<&str, &ConfigField>> =
-        LazyLock::new(|| FIELDS.iter().map(|field| (field.path, field)).collect());
+        LazyLock::new(|| FIELDS.iter().chain(&OF_JOB).map(|field| (field.path, field)).collect());
     BY_PATH.get(path).copied()
 }

@@ -3,6 +3,7 @@
 
 mod git_wins;
 mod ids;
+mod jobs;
 mod keys;
 mod origins;
 mod outdated;
@@ -16,8 +17,9 @@ use std::path::Path;
 pub use crate::decide::settings::Block;
 pub use git_wins::listed_files;
 pub use ids::ID_CHARS;
+pub use jobs::{JobTiming, jobs_on, listed_jobs};
 pub(super) use keys::allowed;
-pub use keys::{GIT_WINS, IdList, KEY, SITES};
+pub use keys::{GIT_WINS, IdList, JOBS, KEY, SITES};
 pub use origins::HostSettings;
 pub use origins::{Origin, Setting};
 pub use outdated::excluded_from_outdated;
@@ -40,6 +42,7 @@ impl Block {
                 for known in [entry, document] {
                     refuse_forbidden(&mut root, KEY, known, allowed(), &mut sink);
                 }
+                jobs::refuse_blank(&root, &mut sink);
                 unknown_keys::walk(allowed(), &mut root, KEY, &mut sink);
                 for list in IdList::ALL {
                     ids::check(&root, list, &mut sink);
@@ -47,6 +50,7 @@ impl Block {
                 sites::check(&root, &mut sink);
                 git_wins::check(&root, &mut sink);
                 outdated::check(&root, &mut sink);
+                jobs::check(&root, &mut sink);
                 overlay::read(&root, self.only_for.as_ref(), service, &mut sink);
             }
             Err(error) => sink.error(0, KEY, error),

@@ -45,6 +45,8 @@ named_enum! {
         Healthy = "healthy",
         /// It is a one-shot that has succeeded.
         Finished = "finished",
+        /// It is a [job](jobs.md), whose results are listed apart.
+        Scheduled = "scheduled",
     }
 }
 
@@ -142,12 +144,16 @@ impl Health {
 
     /// Returns true if it is known to be as somebody wants it.
     pub fn is_well(self) -> bool {
-        matches!(self, Health::Stopped | Health::Running | Health::Healthy | Health::Finished)
+        self.is_idle() || matches!(self, Health::Running | Health::Healthy)
+    }
+
+    fn is_idle(self) -> bool {
+        matches!(self, Health::Stopped | Health::Finished | Health::Scheduled)
     }
 
     /// The health that stands for several things. One that is idle on purpose says nothing about the others.
     pub fn gravest(all: impl Iterator<Item = Health>) -> Option<Health> {
-        all.min_by_key(|health| (matches!(health, Health::Stopped | Health::Finished), *health))
+        all.min_by_key(|health| (health.is_idle(), *health))
     }
 
     /// The health of a compose service whose `containers` are to be so many `replicas`.

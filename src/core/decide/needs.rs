@@ -30,6 +30,7 @@
 //! | `reconcile/run/targets/needed.rs` (no graph) | keeping a compose service that git removes | a release that stays in effect depends on it or names it; its own closure goes on through the removals that wait |
 //! | `reconcile/verify/undeclared_needs.rs::calls` (no graph) | whether a failing container needs a neighbour that it does not depend on | one step: a name in the inspected container, the network namespace, a socket in a shared mount, or, for a possible database, a name in mounted files |
 //! | `reconcile/watch/excuses.rs::needs` (no graph) | excusing an unhealthy container while what it needs is being changed or is stopped | at any distance: the recorded `depends_on`, the network namespace, or a name in the inspected container if both share a network; neither sockets nor mounted files |
+//! | `reconcile/jobs/obstacles.rs::needs` (no graph) | what has to work before a job starts | one step: the recorded `depends_on`, or a name in its definition, also of another stack in a shared network |
 //! | `reconcile/verify/idleness.rs::working_for` (no graph) | the containers whose work counts as that of a neighbour | observed connections at any distance, and the containers with data in its stack |
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,6 +2,7 @@
 
 pub mod backoff;
 pub mod debounce;
+pub mod job;
 pub mod restarts;
 pub mod schedule;
 pub mod scheduler;

@@ -7,7 +7,7 @@ use crate::config::{Config, NotifyOn};
 use crate::decide::named::named_enum;
 use crate::decide::outcome::Outcome;
 use crate::state::StoredKey;
-use crate::state::history::HistoryEntry;
+use crate::state::history::{ContainerEvidence, HistoryEntry};
 use renew_base::problem::Cause;
 use renew_base::secrets::hide;
 
@@ -73,6 +73,9 @@ pub struct EventLine {
     /// The actions of the run, as in the history. It has none if it only quotes a container that fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<HistoryEntry>,
+    /// The last output of the [job](jobs.md) that needs a human.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<ContainerEvidence>,
 }
 
 impl EventLine {
@@ -107,6 +110,7 @@ impl EventLine {
             same_failure: false,
             audience: Audience::All,
             change: None,
+            output: None,
         }
     }
 

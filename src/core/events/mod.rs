@@ -24,7 +24,8 @@ pub use event::{Event, RunDetails, RunEvent};
 pub use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};
 pub use stream::{
-    has_pause, own_problems, publish_checks, publish_disks, publish_sites, publish_stops,
+    has_pause, own_problems, publish_checks, publish_disks, publish_jobs, publish_sites,
+    publish_stops,
 };
 pub use stream::{open_problems, publish, read_after, subscribe, totals};
 pub use title::{Deed, Serving};

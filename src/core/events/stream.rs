@@ -21,6 +21,7 @@ use crate::state::StoredKey::Known;
 use crate::state::events::event_log;
 use crate::state::events::event_log::{EventLog, LogLimits};
 use crate::state::events::event_summary::{EventSummary, OpenProblem, SummaryFile, Totals};
+use crate::state::jobs::Job;
 use renew_base::problem::Problem;
 use renew_base::sys;
 use renew_base::sys::disk::fs::real;
@@ -70,6 +71,12 @@ pub fn publish_stops(
 ) {
     let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
     distribute(&StateDir::at(&config.state_dir), at, &|news| news.stops(service, overdue));
+}
+
+/// Publishes which `jobs` of a service need a human, and which do not any more.
+pub fn publish_jobs(config: &Config, now: DateTime<Utc>, service: &str, jobs: &[Job]) {
+    let at = Occasion { config, host: &sys::env::hostname(), now, run: None };
+    distribute(&StateDir::at(&config.state_dir), at, &|news| news.jobs(service, jobs));
 }
 
 /// Publishes the state of the sites that were `lost_at` one time between changes.

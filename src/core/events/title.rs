@@ -23,6 +23,8 @@ pub enum Deed {
     Started,
     /// These compose services have got their first or further containers.
     Added(String),
+    /// Nothing but these jobs has changed.
+    Scheduled(String),
     /// These have lost some or all.
     Removed(String),
     /// It has stopped these orphans, which are kept.
@@ -113,6 +115,7 @@ impl Deed {
             Deed::UndidByHand { .. } => "lost a change made by hand".to_owned(),
             Deed::Started => "started".to_owned(),
             Deed::Added(names) => format!("started {names}"),
+            Deed::Scheduled(names) => format!("scheduled {names}"),
             Deed::Removed(names) => format!("removed {names}"),
             Deed::Stopped(names) => format!("stopped {names}"),
             Deed::TakenDown => "removed".to_owned(),
@@ -215,6 +218,9 @@ pub(super) fn of_host(cause: &Cause) -> Option<&'static str> {
 pub(super) fn of_action(past: &PastAction) -> String {
     let PastAction { compose_service, action, reason, image, .. } = past;
     match (action, reason) {
+        _ if action.to_string() == Action::SCHEDULE => {
+            return format!("the job {compose_service} was scheduled as git declares it");
+        }
         (Known(Step::Remove), Known(Reason::Config)) => {
             return format!("{compose_service} was scaled down, as git declares");
         }

@@ -92,11 +92,11 @@ impl<'a> News<'a> {
                 self.add(EventName::Operator, service, &message).reason = action.to_owned();
             }
             Event::GivenBack(service) => {
-                for concern in [Concern::Service, Concern::Pending, Concern::Tags] {
-                    self.close(&concern(service.to_owned()), Ending::GivenBack);
+                for OpenProblem { concern, .. } in self.open.clone() {
+                    if concern.service() == Some(service) {
+                        self.close(&concern, Ending::GivenBack);
+                    }
                 }
-                self.close(&Concern::of_health(service), Ending::GivenBack);
-                self.close(&Concern::of_stops(service), Ending::GivenBack);
             }
             Event::Note { reason, service, message } => {
                 // People hear of this warning with the changes that wait.

@@ -18,12 +18,13 @@ const NAME: &str = "entries.json";
 
 /// Folders with a file for each service. The record comes last: while it exists, an interrupted
 /// rename or removal is repeated.
-const FOLDERS: [&str; 8] = [
+const FOLDERS: [&str; 9] = [
     "leases",
     "paused",
     "history",
     "releases",
     "anchors",
+    super::jobs::FOLDER,
     super::sites::FOLDER,
     super::host_files::FOLDER,
     "services",

@@ -231,6 +231,11 @@ impl Record {
         projects::services(&self.projects)
     }
 
+    /// Lists those of them that are jobs.
+    pub fn jobs(&self) -> impl Iterator<Item = (ServiceKey, &ServiceRecord)> {
+        self.services().filter(|(_, released)| released.is_job())
+    }
+
     /// Returns true if something has been deployed and verified, or taken over.
     pub fn is_release(&self) -> bool {
         !self.provisional && self.services().next().is_some()

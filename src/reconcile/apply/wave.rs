@@ -163,6 +163,10 @@ impl StartedWave {
     ) -> Result<Option<Existing>, Problem> {
         let name = action.compose_service.clone();
         announce(work.apply.service.name.as_str(), action);
+        if action.schedules() {
+            self.judged.insert(name, Verdict::Good);
+            return Ok(None);
+        }
         if let Some(steps) = OneByOne::plan(work, action) {
             self.one_by_one.insert(name, steps);
             return Ok(None);
@@ -368,7 +372,7 @@ fn changes_version(work: &StackWork<'_>, action: &Action) -> bool {
 }
 
 fn announce(service: &str, action: &Action) {
-    let (step, reason) = (action.step.name(), action.reason.name());
+    let (step, reason) = (action.verb(), action.reason.name());
     let name = &action.compose_service;
     log::info!(target: STEP_LOG, "{service}: {step} {name} ({reason}: {})", action.detail);
 }

@@ -137,7 +137,7 @@ impl StackWork<'_> {
     /// Lists the compose services of this stack that get new containers.
     pub fn to_create(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        for action in self.actions.iter().filter(|action| action.makes()) {
+        for action in self.actions.iter().filter(|action| action.makes() && !action.schedules()) {
             let name = action.compose_service.as_str();
             if action.project == self.stack.project() && self.services.contains_key(name) {
                 names.push(name);

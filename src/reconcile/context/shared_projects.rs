@@ -249,7 +249,8 @@ fn names(stacks: &Stacks) -> Result<NamesByProject, String> {
     let mut names = NamesByProject::new();
     for stack in &stacks.list {
         let of_project = names.entry(stack.project().to_owned()).or_default();
-        of_project.extend(stack.resolved.services.iter().chain(stack.model().jobs()).cloned());
+        of_project
+            .extend(stack.resolved.services.iter().chain(stack.model().compose_jobs()).cloned());
     }
     // The compose services of a renamed project keep their owner under the old project name.
     for renamed in &stacks.renamed {

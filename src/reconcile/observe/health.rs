@@ -86,7 +86,8 @@ pub fn of_service<'c>(
     containers: impl Iterator<Item = &'c Container>,
     depth: Depth,
 ) -> Result<ServiceSight, Problem> {
-    let containers = Vec::from_iter(containers);
+    let is_of_job = |it: &Container| record.service(&it.key()).is_some_and(|it| it.is_job());
+    let containers = Vec::from_iter(containers.filter(|it| !is_of_job(it)));
     let mut all = record.services().map(|(key, _)| (key, Vec::new())).into_map();
     // Examine each container. A half-made replacement or an old container that is on its way out
     // counts only while it runs.
@@ -125,6 +126,7 @@ pub fn of_service<'c>(
         let incidents = examined.into_iter().filter_map(|it| it.incident).chain(gone);
         sight.incidents.extend(incidents.map(|incident| (key.clone(), incident)));
         let health = match released {
+            Some(released) if released.is_job() => Health::Scheduled,
             Some(released) if released.completed && of_each.is_empty() => Health::Finished,
             _ => Health::of_all(&of_each, replicas),
         };

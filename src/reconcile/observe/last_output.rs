@@ -14,13 +14,7 @@ const TAIL_BYTES_MAX: usize = 256 << 10;
 /// Turns the end of a container's log, and the output of its last health check, into evidence that
 /// is safe to store and show.
 pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
-    // Register the container's own variables (`given`) as possible secrets, so that they are hidden
-    // below. The container may still have a password that has been changed since.
-    let mut variables = Secrets::default();
-    for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
-        variables.add_variable(name, value);
-    }
-    secrets::know(variables);
+    know_variables(log);
     let output = safe_lines(&log.output);
     // If there is no output to show, say why.
     let silent = match &log.unreadable_driver {
@@ -36,6 +30,16 @@ pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
         health: safe_lines(&log.check),
         silent,
     }
+}
+
+/// Registers the variables of a container as possible secrets. It may still have a password that has
+/// been changed since.
+pub fn know_variables(log: &LogTail) {
+    let mut variables = Secrets::default();
+    for (name, value) in log.given.0.iter().filter_map(|entry| entry.split_once('=')) {
+        variables.add_variable(name, value);
+    }
+    secrets::know(variables);
 }
 
 /// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.

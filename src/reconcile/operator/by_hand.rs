@@ -192,7 +192,11 @@ impl ByHand {
             let profiles = Model::new(&model).profiles();
             // The arguments may name a compose service of an inactive profile.
             if services.len() > Model::new(&model).services().count() {
-                match resolve(&StackSpec { profiles: vec!["*".to_owned()], ..spec }) {
+                match resolve(&StackSpec {
+                    profiles: vec!["*".to_owned()],
+                    has_jobs: false,
+                    ..spec
+                }) {
                     Ok(whole) => model = whole.model,
                     Err(problem) => log::debug!("inactive profiles are left out: {problem}"),
                 }

@@ -115,6 +115,9 @@ fn with_ports(
     declared: ServiceView<'_>,
     ports: impl Iterator<Item = Vec<Port>>,
 ) -> Vec<Claim> {
+    if declared.is_job() {
+        return Vec::new();
+    }
     let name = declared.container_name().map(plain).map(Claim::Name);
     let ports = ports.flatten().map(Claim::Port);
     let addresses = fixed(model, declared).into_iter();

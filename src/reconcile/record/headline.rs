@@ -23,18 +23,18 @@ pub(super) fn deed(
     new_record: &Record,
     command_to_show_saved_work: impl FnOnce() -> Option<String>,
 ) -> Deed {
-    let all = report.tried.iter().zip(&history_entry.actions);
+    let all = report.tried.iter().zip(&history_entry.actions).filter(|(it, _)| !it.schedules());
     // Lists the compose services whose action meets a condition.
     let names = |condition: &dyn Fn(&Action) -> bool| {
-        Vec::from_iter(
-            report.tried.iter().filter(|it| condition(it)).map(|it| it.compose_service.clone()),
-        )
+        let meeting = all.clone().filter(|(it, _)| condition(it));
+        Vec::from_iter(meeting.map(|(it, _)| it.compose_service.clone()))
     };
     let baseline = &report.baseline;
     let was_deployed = |it: &Action| baseline.images.contains_key(&it.key());
     // A compose service also counts as added if it is to get more containers than it had.
     let is_added = |it: &Action| !was_deployed(it) || baseline.grown.contains(&it.key());
     let with_new_image: Vec<&PastAction> = all
+        .clone()
         .filter(|(action, done)| was_deployed(action) && has_new_image(action, done))
         .map(|(_, done)| done)
         .collect();
@@ -54,6 +54,8 @@ pub(super) fn deed(
             with_data: !history_entry.set_aside.is_empty(),
             is_held: new_record.hold.is_some(),
         }
+    } else if !report.tried.is_empty() && report.tried.iter().all(Action::schedules) {
+        Deed::Scheduled(listed(report.tried.iter().map(|it| it.compose_service.clone()).collect()))
     } else if !removed.is_empty()
         && new_record.services().next().is_none()
         && names(&Action::only_stops).is_empty()
@@ -67,7 +69,8 @@ pub(super) fn deed(
         let names = Vec::from_iter(names.map(|it| it.compose_service.clone()));
         // The title has the name of the service anyway. It names the updated compose services too,
         // unless one of them has that same name, or all were updated.
-        let is_whole = names.contains(&report.name) || names.len() >= new_record.services().count();
+        let n_lasting = new_record.services().count() - new_record.jobs().count();
+        let is_whole = names.contains(&report.name) || names.len() >= n_lasting;
         // Nor are the names repeated if the versions have them, as in "web 1.3, db 17.2".
         let is_named =
             versions.iter().any(|it| names.iter().any(|name| it.starts_with(&format!("{name} "))));

@@ -10,6 +10,7 @@ pub mod blocked;
 pub mod denied;
 pub mod down;
 pub mod handover;
+pub mod jobs;
 pub mod lease;
 mod left_files;
 mod missing_images;
@@ -93,7 +94,8 @@ impl Admission {
                     plan.target.question.close();
                 }
                 // Changes wait while a one-shot runs on data that needs a snapshot.
-                Check::Job => snapshot_need::await_job(scope, plan, record, tried)?,
+                Check::OneShot => snapshot_need::await_job(scope, plan, record, tried)?,
+                Check::Jobs => jobs::take_turns(scope, plan, record, tried, &mut self.lock)?,
                 // A container that is down and cannot follow git comes back in its old version.
                 Check::Down => down::fall_back(scope, plan, record, tried, predict_run)?,
                 Check::Lease if scope.service.lease.is_none() => {}

@@ -20,8 +20,10 @@ pub enum Check {
     Builds,
     /// Defers the changes that a person has to approve.
     Approval,
-    /// Defers a change while a job runs on data of which a snapshot has to be taken.
-    Job,
+    /// Defers a change while a one-shot runs on data of which a snapshot has to be taken.
+    OneShot,
+    /// Defers a change while a job runs, and else keeps the jobs from starting.
+    Jobs,
     /// Heals a container that is down, if git's version of it cannot be created.
     Down,
     /// Takes a slot of the lease, by which hosts take turns. Without one, the run only heals.
@@ -58,18 +60,22 @@ impl Check {
     /// All checks in their order. Those up to `Lease` may replace the actions of the plan, so they
     /// come before those that judge the actions.
     pub const ALL: &[Check] = &[
-        Gate, Ties, Updates, Builds, Approval, Job, Down, Lease, LostImages, Provider, Repository,
-        Preflight, BackOff, Handover, OldImages, Networks, Refusals, Files, WayBack, OwnStack,
-        Script,
+        Gate, Ties, Updates, Builds, Approval, OneShot, Jobs, Down, Lease, LostImages, Provider,
+        Repository, Preflight, BackOff, Handover, OldImages, Networks, Refusals, Files, WayBack,
+        OwnStack, Script,
     ];
 
     /// Returns true if a run of this kind has to pass the check. `Plan` and `PushPlan` are the dry
     /// runs of a sync and a push. The others after `Sync` are runs that another run starts.
     pub fn applies_to(self, kind: RunKind) -> bool {
         match self {
-            Ties | Approval | Preflight | Handover | Networks | Refusals | WayBack => match kind {
-                Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => true,
-            },
+            Ties | Approval | Jobs | Preflight | Handover | Networks | Refusals | WayBack => {
+                match kind {
+                    Sync | Plan | PushPlan | HealDuringBuild | Rollback | RollbackDuringBuild => {
+                        true
+                    }
+                }
+            }
             // A failed change may have left the service down, so its rollback waits for nobody.
             Gate | Updates | Down | BackOff | Files | Script => match kind {
                 Sync | Plan | PushPlan | HealDuringBuild => true,
@@ -82,7 +88,7 @@ impl Check {
                 Plan | Rollback | RollbackDuringBuild => false,
             },
             // This check is about a snapshot, and neither healing nor a rollback takes one.
-            Job => match kind {
+            OneShot => match kind {
                 Sync | Plan | PushPlan => true,
                 HealDuringBuild | Rollback | RollbackDuringBuild => false,
             },

@@ -241,11 +241,11 @@ impl Plan {
     /// The compose services that the run may stop, with what is known of them.
     pub fn members<'a>(&'a self, scope: RunScope<'a>) -> Result<Members<'a>, Problem> {
         let (stacks, desired) = (self.target.effective_stacks(), self.target.effective());
-        // Those that are declared or are to be removed. A container that is neither is left alone.
-        let own = self
-            .actions
-            .iter()
-            .filter(|it| it.step == Step::Remove || desired.service(&it.key()).is_some());
+        // Those that are declared or are to be removed. A container that is neither is left alone,
+        // and so is a job.
+        let own = self.actions.iter().filter(|it| {
+            it.step == Step::Remove || desired.service(&it.key()).is_some_and(|it| !it.is_job())
+        });
         let (engine, keys) = (scope.cx.clients.engine()?, own.map(Action::key).collect());
         Ok(Members { engine, keys, stacks, desired, observation: &self.observation })
     }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use super::admit::proxy_turn::TurnWait;
 use super::admit::running_hooks::HookWait;
-use super::admit::{Admission, Course};
+use super::admit::{Admission, Course, jobs};
 use super::applied::Applied;
 use super::change;
 use super::change::live_snapshot::CatchingUp;
@@ -219,6 +219,7 @@ impl Stage {
         // In a rollback, point out the data that only the abandoned version has mounted.
         if matches!(course, Course::Ahead | Course::Restore(_)) {
             restore::note_new_data(scope, plan, record, &mut report.notes);
+            jobs::make_way(scope, plan, record, &applied.tried, &mut report.notes)?;
         }
         match course {
             Course::Ahead => {

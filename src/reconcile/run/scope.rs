@@ -16,7 +16,7 @@ use RunKind::*;
 use renew_base::problem::Problem;
 use renew_core::config::Service;
 use renew_core::state::runs::compared::Compared;
-use renew_core::state::{Record, ServiceLock, StateDir};
+use renew_core::state::{JobsLock, Record, ServiceLock, StateDir};
 
 /// The service that a run works on, and the kind of run. No step changes it.
 #[derive(Clone, Copy)]
@@ -38,6 +38,8 @@ pub struct RunScope<'a> {
     /// How the compose services compare with git, as this run or one of its inner runs has last
     /// found. It is stored when the run ends.
     pub compared: Option<&'a RefCell<Option<Compared>>>,
+    /// The lock of the service's jobs, from the moment at which a change is ready until the run ends.
+    pub jobs_lock: Option<&'a RefCell<Option<JobsLock>>>,
     /// True if the update window counts as open, since it was when the run began to wait for its turn.
     pub is_in_window: bool,
 }
@@ -76,6 +78,7 @@ impl<'a> RunScope<'a> {
             kind: Plan,
             traffic: None,
             compared: None,
+            jobs_lock: None,
             is_in_window: false,
         }
     }

@@ -73,7 +73,7 @@ pub fn among(
 ) -> Result<Places, Problem> {
     let mut places = Places::new();
     for model in stacks.iter().map(Stack::model) {
-        for (name, declared) in model.services() {
+        for (name, declared) in model.without_jobs() {
             let key = ServiceKey::new(model.project(), name);
             // Only a container shows the volumes of its image, and those from `volumes_from`.
             let present = containers.iter().filter(|it| it.belongs_to(&key)).flat_map(written_by);
@@ -112,7 +112,7 @@ pub fn only_data(cx: &Context<'_>, mut places: Places) -> Result<Places, Problem
 pub fn caches(stacks: &[Stack]) -> Keys {
     let mut found = Keys::new();
     for model in stacks.iter().map(Stack::model) {
-        for (name, declared) in model.services() {
+        for (name, declared) in model.without_jobs() {
             let program = declared.programs().next();
             if is_cache(&model.image(name, declared), program.unwrap_or_default()) {
                 found.insert(ServiceKey::new(model.project(), name));

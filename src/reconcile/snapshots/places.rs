@@ -242,7 +242,7 @@ impl Searched<'_> {
     /// Selects mounts by their target and source.
     fn mounts(&self, is_wanted: impl Fn(&str, &Data) -> bool) -> Vec<(Data, ServiceKey)> {
         let mut found = Vec::new();
-        for (name, declared) in self.model.services() {
+        for (name, declared) in self.model.without_jobs() {
             for (target, source) in self.model.mounts(declared).declared {
                 let data = match source {
                     MountSource::Volume(volume) => Data::Volume(volume),

@@ -6,13 +6,14 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-use super::Model;
 use super::dollars::escaped;
 use super::privileges::paths;
 use super::storage::decrypted;
 use super::storage::mounts::set_source;
 use super::views::{MountKind, MountView, ServiceView};
+use super::{Model, SECTIONS, referred};
 use renew_clients::docker::engine::ContainerMount;
+use renew_core::config::stack_settings::JobTiming;
 use renew_core::decide::plan::Join;
 use renew_core::state::ServiceRecord;
 
@@ -62,6 +63,30 @@ pub fn copy_mounted_image_ids(source: Model<'_>, model: &mut Value) {
             service[ServiceRecord::MOUNTED_IMAGES] = ids.clone();
         }
     }
+}
+
+/// Copies the compose service `name` from a `source` into a model, as a job that has no replicas. The
+/// networks, volumes and other top-level entries that it refers to come with it.
+pub fn add_job(model: &mut Value, source: Model<'_>, name: &str) {
+    let mut job = source.0["services"][name].clone();
+    if let Some(deploy) = job.get_mut("deploy").and_then(Value::as_object_mut) {
+        deploy.remove("replicas");
+    }
+    job["scale"] = 0.into();
+    job[ServiceRecord::JOB] = JobTiming::copy(source.settings(), name);
+    for section in SECTIONS {
+        for key in referred(&job[section]) {
+            if let Some(entry) = source.0[section].get(&key) {
+                model[section][key] = entry.clone();
+            }
+        }
+    }
+    model["services"][name] = job;
+}
+
+/// Makes the top-level volume `key` of a model the existing one that has this name in the engine.
+pub fn make_volume_external(model: &mut Value, key: &str, engine_name: &str) {
+    model["volumes"][key] = json!({ "name": escaped(engine_name), "external": true });
 }
 
 /// Makes the top-level network `key` of a model the existing one that has this name in the engine.

@@ -81,6 +81,32 @@ pub fn model_of_one(
     Value::Object(model)
 }
 
+/// Makes the model from which compose creates the container of the job `name`, with its `definition`
+/// and this `image`. It has no other compose service, so compose can start none.
+pub fn model_of_job(
+    name: &str,
+    definition: &Value,
+    image: &str,
+    container_by_service: &ContainerNames,
+) -> Value {
+    let declared = ServiceView::of(definition);
+    let mut model =
+        model_of_one(name, definition, declared.pre_start(), image, container_by_service);
+    let Some(own) = model["services"][name].as_object_mut() else { return model };
+    own.insert("pull_policy".to_owned(), json!("never"));
+    for key in ["volumes_from", "models"] {
+        own.extend(declared.0.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+    refer_to_containers(own, container_by_service);
+    let links = declared.links().filter_map(|link| {
+        let (service, alias) = link.split_once(':').unwrap_or((link, link));
+        Some(format!("{}:{alias}", container_by_service.get(service)?))
+    });
+    let links = Vec::from_iter(links.chain(declared.external_links().map(str::to_owned)));
+    own.insert("external_links".to_owned(), links.into());
+    model
+}
+
 /// Lets the `keys` of a service or a hook name containers in place of compose services.
 fn refer_to_containers(keys: &mut Map<String, Value>, containers: &ContainerNames) {
     let reference = |service: &str| {

@@ -36,7 +36,7 @@ impl Model<'_> {
     pub fn below(&self, names: &[&str]) -> BTreeSet<String> {
         let mut found = closure(names.iter().map(|name| (*name).to_owned()), |name| {
             let needed = self.service(name).unwrap_or_default().dependencies();
-            needed.filter(|other| self.service(other).is_some()).cloned()
+            needed.filter(|other| self.service(other).is_some_and(|it| !it.is_job())).cloned()
         });
         found.retain(|name| !names.contains(&name.as_str()));
         found

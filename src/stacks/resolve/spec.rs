@@ -27,12 +27,14 @@ pub struct StackSpec {
     pub project: Option<String>,
     /// The files that feed its variables before `.env`, relative to the root of the working tree.
     pub variable_files: Vec<VariableFile>,
+    /// True if its model gets the jobs that its `x-renew` lists.
+    pub has_jobs: bool,
 }
 
 impl KeyText for StackSpec {
     fn key_text(&self) -> String {
         // This text identifies the stack, which stays the same stack with other variable files.
-        let StackSpec { files, profiles, project, variable_files: _ } = self;
+        let StackSpec { files, profiles, project, variable_files: _, has_jobs: _ } = self;
         format!(
             "StackSpec {{ files: {}, profiles: {}, project: {} }}",
             files.key_text(),
@@ -55,6 +57,7 @@ impl StackSpec {
             files: files.iter().map(|file| base.join(file)).collect(),
             profiles: service.profiles.clone(),
             project: service.compose_project_name.clone(),
+            has_jobs: service.host_settings.reads_stacks,
         }
     }
 
@@ -153,6 +156,7 @@ mod tests {
             variable_files: Vec::new(),
             files: vec!["a.yaml".into(), "b.yaml".into()],
             profiles: vec!["x".into()],
+            has_jobs: true,
             project: Some("shop".into()),
         };
         assert_eq!(

@@ -76,9 +76,9 @@ pub fn read_desired(
             inspect_mounts(compose_service, top);
         }
         desired.stacks.push(declared);
-        // This includes compose services of inactive profiles and jobs, whose containers are no orphans.
+        // This includes compose services of inactive profiles and compose's own jobs, whose containers are no orphans.
         let known = desired.known_services.entry(stack.project().to_owned()).or_default();
-        known.extend(stack.resolved.services.iter().chain(stack.model().jobs()).cloned());
+        known.extend(stack.resolved.services.iter().chain(stack.model().compose_jobs()).cloned());
     }
     desired
 }
@@ -105,6 +105,7 @@ fn declared_stack(
         let fetch = policy::fetch(service, name, value);
         let platform = stack.platform_of(value).map(str::to_owned);
         let configured = policy::for_compose_service(service, name, permission);
+        let configured = if value.is_job() { configured.for_job() } else { configured };
         let policy = Policy { fetch, platform, ..configured };
         let mut declared = model.desired(name, value, policy, oids_by_path, top);
         declared.env.clone_from(&stack.resolved.env_sha256);

@@ -85,9 +85,10 @@ pub fn misreadings(stack: &Stack) -> Vec<Problem> {
 }
 
 fn unscheduled_jobs(stack: &Stack) -> Option<Problem> {
-    let names = Vec::from_iter(stack.model().jobs().cloned()).join(", ");
+    let names = Vec::from_iter(stack.model().compose_jobs().cloned()).join(", ");
     let message = format!("renew neither runs nor schedules the `jobs` of a compose file: {names}");
-    let resolution = "start them from cron or a timer, with `renew compose`";
+    let resolution =
+        "make each a compose service, and name it under `x-renew.jobs`, as docs/jobs.md shows";
     (!names.is_empty()).then(|| Problem::setup(Cause::KeyIgnored, message, resolution))
 }
 

@@ -6,6 +6,8 @@
 //! mistake. An error keeps the stacks of the service from changing. The *released* settings are
 //! those of the version that is deployed.
 
+mod jobs;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -20,8 +22,8 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::fs::real;
 use renew_base::text::suggest::nearest;
 use renew_core::config::stack_settings::{
-    Block, GIT_WINS, KEY, Origin, SITES, Setting, excluded_from_outdated, listed_files,
-    listed_sites,
+    Block, GIT_WINS, JOBS, KEY, Origin, SITES, Setting, excluded_from_outdated, listed_files,
+    listed_jobs, listed_sites,
 };
 use renew_core::config::value::ValueError;
 use renew_core::config::{Diagnostic, Extent, Service};
@@ -87,13 +89,13 @@ impl DeclaredSettings {
                     read.keep_released(stack, &record());
                 }
             } else if has_block && service.contained.is_some() {
-                read.warnings.push(stack.finding(
-                    KEY,
-                    ValueError::new(
-                        "is not read under `contained`",
-                        "allow it with \"stack_settings\": true",
-                    ),
-                ));
+                let jobs =
+                    listed_jobs(&stack.model[KEY]).map(|it| format!("; the job {it} does not run"));
+                let problem = ValueError::new(
+                    format!("is not read under `contained`{}", String::from_iter(jobs)),
+                    "allow it with \"stack_settings\": true",
+                );
+                read.warnings.push(stack.finding(KEY, problem));
             }
         }
         read
@@ -198,6 +200,12 @@ impl DeclaredSettings {
         }
         self.check_files(stack, &block);
         self.check_exclusions(stack, &block);
+        for name in listed_jobs(&block.settings) {
+            let mistake =
+                stack.names.and_then(|names| jobs::mistake(Model::new(stack.model), names, name));
+            self.errors
+                .extend(mistake.map(|it| stack.finding(&format!("{KEY}.{JOBS}.{name}"), it)));
+        }
         for setting in block.values() {
             let path = format!("{KEY}.{}", setting.key);
             // A value in the service's own entry in renew.json wins over the one from the commit.

@@ -18,13 +18,13 @@ use crate::model::difference;
 use crate::model::storage::data::{Data, written_at};
 use crate::model::storage::decrypted;
 use crate::model::storage::mounts::writable;
-use crate::resolve::Resolver;
 use crate::resolve::decrypt::settings_hash;
 use crate::resolve::env_command::env_of;
 use crate::resolve::env_file::Env;
 use crate::resolve::plain_files::PlainFiles;
 use crate::resolve::reuse::{is_current, reuse_mounts};
 use crate::resolve::spec::StackSpec;
+use crate::resolve::{Resolver, jobs};
 use crate::source::tree_diff::written::inputs_of_compose;
 use crate::source::worktree::UsedPaths;
 use renew_base::key_text::KeyText;
@@ -117,6 +117,7 @@ impl Stacks {
                     && cached.spec == spec.key_text()
                     && cached.decryption == settings_hash(service)
                     && (service.contained.is_none() || cached.reached.is_some())
+                    && jobs::are_current(cached, &spec)
                     && is_current(resolver, cached, &spec, &env, now)
             };
             let result = match (&obstacle, cached) {

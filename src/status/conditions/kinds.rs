@@ -92,6 +92,7 @@ kinds! {
     Build: Shown, Service(of_runs::build);
     Unasked: Urgent, Parts(of_stacks::unasked);
     MadeOtherwise: Urgent, Parts(of_stacks::made_otherwise);
+    Job: Urgent, Parts(of_stacks::failing_jobs);
     Remark: Warning, Parts(of_stacks::remarks);
     RerunFailed: Warning, Parts(of_containers::failed_reruns);
 

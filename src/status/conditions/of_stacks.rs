@@ -100,3 +100,12 @@ pub(super) fn leftovers(stored: &ServiceStatus, _: &Circumstances<'_>) -> Vec<Co
     }
     warnings
 }
+
+/// The jobs that have failed, run for too long, or have missed their times.
+pub(super) fn failing_jobs(service: &ServiceStatus, at: &Circumstances<'_>) -> Vec<ConditionWords> {
+    let found = service.jobs.iter().filter_map(|job| {
+        let (alarm, advice) = (job.alarm_at(at.status.at)?, job.advice(&service.name));
+        Some(service.condition_words(&alarm.reason, alarm.message, advice).began(alarm.since))
+    });
+    found.collect()
+}

@@ -18,7 +18,7 @@ use renew_core::decide::plan::ServiceKey;
 use renew_core::state::history::{ProblemSince, Sighting};
 use renew_core::state::repository::head::Head;
 use renew_core::state::runs::compared::Position;
-use renew_core::state::{Pause, Record};
+use renew_core::state::{Pause, Record, jobs};
 
 const RELEASED: &str = include_str!("../../../tests/golden/service-record-v1.json");
 const ORDERED: &str = include_str!("../../../tests/golden/service-record-v1-order.json");
@@ -83,6 +83,8 @@ const CASES: &[Case] = &[
     (|it| { it.daemon(); it.leaves_down(json!("docker-volume-backup")) }, &[]),
     (|it| { it.daemon(); it.leaves_down(json!("docker-volume-backup")); it.shop().history.last = None },
         &[(BackupOverdue, Urgent)]),
+    (|it| it.shop().jobs = vec![jobs::Job::new(ServiceKey::new("shop", "dump"), "@daily", DateTime::UNIX_EPOCH)],
+        &[(Job, Urgent)]),
     (|it| it.shop().answers.left_networks = ["lan".to_owned()].into(), &[(Leftover, Warning)]),
     (|it| it.sees(Health::Down, IncidentKind::Gone), &[(Down, Urgent), (BadHealth, Shown)]),
     (|it| { it.sees(Health::Down, IncidentKind::Gone); it.status.timer = Some("cron".to_owned()) },

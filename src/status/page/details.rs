@@ -6,6 +6,7 @@ use super::markup::{
     Aside, anchor, commit, escape, in_the_past, link, term, with_code, with_commands,
 };
 use super::tone::badges;
+use crate::status::jobs::JobPart;
 use crate::status::time::{ago, ahead, minute, took};
 use crate::status::{HostStatus, ServiceStatus};
 use renew_base::text::sanitize::short_id;
@@ -37,6 +38,9 @@ pub(super) fn list(
         html += &term("What to do", [with_commands(aside.config, &undone.resolution)]);
     }
     html += &quotes(&stored.history.output);
+    let jobs = JobPart::all(stored);
+    html += &term("Jobs", jobs.iter().map(|job| aside.html(&job.describe(now))));
+    html += &quotes(&Vec::from_iter(jobs.iter().filter_map(|job| job.output.cloned())));
     if let Some(pause) = &stored.paused {
         let until = pause.until.map_or("it is resumed".to_owned(), minute);
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();

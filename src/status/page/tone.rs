@@ -15,7 +15,7 @@ pub(super) fn badges(git: AgainstGit, health: Health) -> String {
         AgainstGit::Failed => "bad",
     };
     let of_health = match health {
-        Health::Healthy | Health::Running | Health::Finished => "good",
+        Health::Healthy | Health::Running | Health::Finished | Health::Scheduled => "good",
         Health::Starting => "busy",
         Health::Unknown => "wait",
         Health::Stopped => "idle",

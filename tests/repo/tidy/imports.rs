@@ -175,7 +175,7 @@ const RECONCILE_ROWS: &[&[&str]] = &[
     &["run", "watch"],
     &["helper"],
     &["moved_data"],
-    &["handover", "takeover", "snapshots", "scripts"],
+    &["handover", "takeover", "snapshots", "jobs", "scripts"],
     &["apply"],
     &["preflight"],
     &["images", "record"],

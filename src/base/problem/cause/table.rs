@@ -250,7 +250,7 @@ causes! {
         /// A container gets a [reference to a secret](secrets.md#references), such as `op://…`, in place of its value.
         UnresolvedReference = "unresolved_reference" in Warning: "Print the value with `env_command`, unless the program looks it up itself.";
         /// This compose [accepts a key and does not act on it](rules/refusals.md#keys-that-compose-ignores), or the file has `jobs`.
-        KeyIgnored = "key_ignored" in Warning: "Install a newer compose. Start jobs from cron or a timer.";
+        KeyIgnored = "key_ignored" in Warning: "Install a newer compose. Write a job as [renew runs it](jobs.md).";
         /// [`verify.ports`](rules/failures.md#a-version-that-never-listens) cannot see the ports of a container.
         PortsUnseen = "ports_unseen" in Warning: "Rely on a health check there.";
         /// A compose service has neither a health check nor a declared port that it listens on, or [its check has never passed](rules/failures.md#a-check-that-has-never-passed).

@@ -1,12 +1,13 @@
 //! `docker compose build`, as a job that the caller attends.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::Compose;
 use super::options::Scope;
+use super::{Compose, naming};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys;
 use renew_base::sys::disk::files::Files;
@@ -24,9 +25,11 @@ impl Compose<'_> {
     pub(super) fn config_with_ssh_keys(
         &self,
         scope: &Scope,
+        services: &BTreeSet<String>,
         deadline: Duration,
     ) -> Result<Done, Problem> {
-        let printed = self.run_config(&self.scoped(scope, deadline).arg("config"), scope)?.text();
+        let job = naming(self.scoped(scope, deadline).arg("config"), services);
+        let printed = self.run_config(&job, scope)?.text();
         let yaml = Yaml::read(&printed).map_err(|_| {
             let message = "cannot read the keys of `build.ssh` in the YAML that compose prints";
             Problem::setup(Cause::ComposeConfig, message, "use `ssh: [default]` and an agent")
@@ -40,7 +43,7 @@ impl Compose<'_> {
             .collect();
         let mut job = self.scoped(scope, deadline).args(["-f", "-", "config", "--format", "json"]);
         job.stdin = Some(format!("services:\n{resets}").into_bytes());
-        let mut done = self.run_config(&job, scope)?;
+        let mut done = self.run_config(&naming(job, services), scope)?;
         let mut model: Value = serde_json::from_slice(&done.stdout).unwrap_or_default();
         for name in names {
             if let Some(Value::Object(build)) =

@@ -1,4 +1,4 @@
-//! The forms of `docker compose up`, `start` and `restart` that renew runs. None of them pulls or builds.
+//! The forms of `docker compose up`, `start`, `restart` and `run` that renew runs. None of them pulls or builds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -81,9 +81,8 @@ impl Compose<'_> {
         deadline: Duration,
         record: &Path,
     ) -> Result<Done, Problem> {
-        // An empty env file keeps compose from reading a `.env`.
-        let scope = Scope { files: vec!["-".into()], env_files: vec!["/dev/null".into()], ..scope };
-        let mut job = match launch {
+        let scope = reading_input(scope);
+        let job = match launch {
             Launch::Start => self.scoped(&scope, deadline).arg("start"),
             Launch::Up => self.scoped(&scope, deadline).args([
                 "up",
@@ -94,6 +93,27 @@ impl Compose<'_> {
             ]),
             Launch::Restart(grace) => self.scoped(&scope, deadline + grace).arg("restart"),
         };
+        self.run_on(job, model, record)
+    }
+
+    /// Runs `run --detach` for the one `service` of a `model`, in a container of this `name`.
+    ///
+    /// # Errors
+    /// As [`Compose::up`].
+    pub fn run_once(
+        &self,
+        [service, name]: [&str; 2],
+        scope: Scope,
+        model: String,
+        deadline: Duration,
+        record: &Path,
+    ) -> Result<Done, Problem> {
+        let job = self.scoped(&reading_input(scope), deadline);
+        let job = job.args(["run", "--detach", "--no-deps", "-T", "--interactive=false"]);
+        self.run_on(job.args(["--name", name, "--", service]), model, record)
+    }
+
+    fn run_on(&self, mut job: Job, model: String, record: &Path) -> Result<Done, Problem> {
         // The model lacks the other services, and `up` would advise removing their containers.
         job = job.env("COMPOSE_IGNORE_ORPHANS", "true");
         job.stdin = Some(model.into_bytes());
@@ -116,6 +136,11 @@ impl Compose<'_> {
         job.record = Some(up.record.to_path_buf());
         self.run(&job)
     }
+}
+
+/// Lets compose read its one file from its input. An empty env file keeps it from reading a `.env`.
+fn reading_input(scope: Scope) -> Scope {
+    Scope { files: vec!["-".into()], env_files: vec!["/dev/null".into()], ..scope }
 }
 
 fn scales(dependencies: &DependencyScales) -> Vec<String> {

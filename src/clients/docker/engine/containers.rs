@@ -1,5 +1,5 @@
-//! Lists and inspects containers, and makes the changes that compose does not. Removing a container
-//! never removes its volumes.
+//! Lists and inspects containers, and makes the changes that compose does not. Only the container
+//! of a job is removed with its anonymous volumes.
 
 pub(super) mod archive;
 pub(super) mod exec;
@@ -276,6 +276,14 @@ impl Engine {
     /// See [`EngineError`]; a running one is a conflict.
     pub fn remove(&self, id: &ContainerId) -> Result<(), EngineError> {
         self.delete(id, "v=false&force=false")
+    }
+
+    /// Removes a container that is not running with its anonymous volumes, as `compose run --rm` does.
+    ///
+    /// # Errors
+    /// As [`Engine::remove`].
+    pub fn remove_one_off(&self, id: &ContainerId) -> Result<(), EngineError> {
+        self.delete(id, "v=true&force=false")
     }
 
     /// Kills a container if it runs and removes it, but not its volumes.

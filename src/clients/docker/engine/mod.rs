@@ -24,7 +24,7 @@ pub use containers::exec::{ExecId, exec_exit_code, start_exec};
 pub use containers::helper::{create_helper, remove_helper};
 pub use containers::hooks::{Aliases, HOOK, NewHook, has_begun};
 pub use containers::idle::{create_stand_in, is_stand_in};
-pub use containers::logs::{LogTail, log_tail};
+pub use containers::logs::{LiveLog, LogTail, log_tail};
 pub use containers::outgoing::{Outgoing, usual_name};
 pub use containers::shown::Shown;
 pub use containers::stats::usage;

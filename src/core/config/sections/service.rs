@@ -450,7 +450,7 @@ fn read_contained(reader: &mut Reader) -> Option<Vec<Ask>> {
     Some(reader.set("contained.allow", Ask::parse).unwrap_or_default())
 }
 
-fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
+pub(in crate::config) fn hosts(reader: &mut Reader) -> Vec<HostGlob> {
     let hosts = reader.set("hosts", HostGlob::parse);
     if let (Some([]), Some(found)) = (hosts.as_deref(), reader.find("hosts"))
         && found.node.items().is_empty()

@@ -14,6 +14,9 @@ pub const SITES: &str = "sites";
 /// The key of the list of files that are configuration, although a container writes them.
 pub const GIT_WINS: &str = "git_wins";
 
+/// The key of the compose services that run on a schedule.
+pub const JOBS: &str = "jobs";
+
 /// The key of the settings for the report of newer tags, and that of their one list.
 pub(super) const OUTDATED: &str = "outdated";
 pub(super) const EXCLUDE: &str = "exclude";
@@ -52,6 +55,11 @@ pub(in crate::config) fn allowed() -> &'static Shape {
         }
         let exclude = Shape { field: Some(&fields::OUTDATED_EXCLUDE), ..Shape::default() };
         shape.keys.entry(OUTDATED).or_default().keys.insert(EXCLUDE, exclude);
+        let job = shape.keys.entry(JOBS).or_default().any_key.get_or_insert_default();
+        for field in &fields::OF_JOB {
+            let key = field.path.rsplit('.').next().unwrap_or_default();
+            job.keys.insert(key, Shape { field: Some(field), ..Shape::default() });
+        }
         shape
     });
     &SHAPE

@@ -38,7 +38,7 @@ pub enum Why {
     Window(String),
     /// A pause began during the run.
     Pause,
-    /// The one-shot in this container runs on data that has to be copied.
+    /// A job runs in this container, or a one-shot on data that has to be copied.
     Job(String),
     /// The lease has no free slot.
     LeaseSlot,

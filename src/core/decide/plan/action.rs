@@ -37,6 +37,9 @@ impl Action {
     /// The [`Action::verb`] of a removal that only stops.
     pub const STOP: &str = "stop";
 
+    /// The [`Action::verb`] for a job.
+    pub const SCHEDULE: &str = "schedule";
+
     /// The key of its compose service.
     pub fn key(&self) -> ServiceKey {
         ServiceKey::new(&self.project, &self.compose_service)
@@ -47,13 +50,18 @@ impl Action {
         self.project == key.project && self.compose_service == key.service
     }
 
-    /// Returns true if compose creates containers for this action.
+    /// Returns true if compose creates containers for this action, or will at the times of a job.
     pub fn makes(&self) -> bool {
         match self.step {
             Step::Recreate => true,
             Step::Start => self.containers.is_empty(),
             Step::Remove | Step::Signal | Step::Nothing => false,
         }
+    }
+
+    /// Returns true if it gives a job its version, and so touches no container.
+    pub fn schedules(&self) -> bool {
+        self.makes() && self.gist == Gist::Job
     }
 
     /// Returns true for a removal that stops its containers and keeps them.
@@ -74,7 +82,11 @@ impl Action {
 
     /// The name of its step in all output.
     pub fn verb(&self) -> &'static str {
-        if self.only_stops() { Action::STOP } else { self.step.name() }
+        match self.step {
+            _ if self.only_stops() => Action::STOP,
+            _ if self.schedules() => Action::SCHEDULE,
+            step => step.name(),
+        }
     }
 
     /// Returns true if renew has to build its image first.
@@ -156,7 +168,8 @@ pub struct ImagePair {
 named_enum! {
     /// The operation on a compose service.
     pub enum Step {
-        /// The containers are replaced.
+        /// The containers are replaced. This action and the next are called `schedule` for a
+        /// [job](jobs.md), which gets its version and no container.
         Recreate = "recreate",
         /// A container that should run is started, or created if it is missing.
         Start = "start",

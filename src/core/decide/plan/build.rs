@@ -55,7 +55,7 @@ pub fn mark_unbuilt(
         }
         let build = observed.images.get(&declared.image).and_then(|image| image.build.as_ref());
         let Some(build) = build.filter(|build| build.is_due) else { continue };
-        if !declared.build || declared.replicas == 0 || declared.policy.builder == Builder::Renew {
+        if !declared.build || !declared.is_run() || declared.policy.builder == Builder::Renew {
             continue;
         }
         let advice = format!("its image is older than {}: {remedy}", build.changes.join(", "));

@@ -31,6 +31,8 @@ pub enum Gist {
     StartedByHand,
     /// The removal only stops the containers, which are kept for their anonymous volumes.
     OnlyStops,
+    /// The action is that of a job, and creates no container.
+    Job,
 }
 
 /// Names some networks, as in "networks back, front".

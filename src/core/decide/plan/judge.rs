@@ -12,7 +12,7 @@ use super::types::{
     ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Memory, Observed,
     Registry, ServiceMemory,
 };
-use super::{build, files, limits};
+use super::{build, files, job, limits};
 
 /// The action of one compose service, without regard to the others.
 pub fn action_for(
@@ -27,7 +27,9 @@ pub fn action_for(
     if image.lacks.contains(&service.policy.platform) {
         image.local_id = None;
     }
-    let decision = if containers.is_empty() {
+    let decision = if containers.is_empty() && service.is_job() {
+        job::decide(service, past, &image, drift)
+    } else if containers.is_empty() {
         let mut decision = absent(service, &image);
         // Nobody misses a compose service that git adds, so it waits for the newest image.
         let is_added = past.is_none() && !memory.projects.is_empty() && !memory.is_takeover();

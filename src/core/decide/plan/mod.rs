@@ -9,6 +9,7 @@ mod draft;
 mod files;
 mod gist;
 mod guard;
+mod job;
 mod judge;
 mod kept;
 mod key;

@@ -34,6 +34,16 @@ pub struct Policy {
     pub exposes: Vec<String>,
 }
 
+impl Policy {
+    /// The same for a job. Each of its runs gets a new container, which nobody makes by hand, so the
+    /// settings that spare a container have nothing to apply to.
+    #[must_use]
+    pub fn for_job(self) -> Policy {
+        let (recreate_on, files, heal) = Default::default();
+        Policy { recreate_on, files, heal, env_restart: EnvRestart::Changed, ..self }
+    }
+}
+
 /// The kinds of drift that lead to a recreate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecreateOn {
@@ -198,11 +208,13 @@ pub enum Lifetime {
     OneShot,
     /// Looks like a server and is changed like one, but exit 0 is a success.
     Either,
+    /// A job, which runs on a schedule and gets no container from a deployment.
+    Scheduled,
 }
 
 impl Lifetime {
     /// Returns true if an exit with 0 is a completion.
     pub fn may_end(self) -> bool {
-        self != Lifetime::Lasting
+        matches!(self, Lifetime::OneShot | Lifetime::Either)
     }
 }

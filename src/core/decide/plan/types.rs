@@ -228,6 +228,8 @@ pub struct ProjectMemory {
 /// The recorded state of one compose service.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceMemory {
+    /// As [`DesiredService::image`].
+    pub image: String,
     /// The id of its image; empty if that is not known.
     pub image_id: String,
     /// As [`DesiredService::definition`].

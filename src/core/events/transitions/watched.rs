@@ -9,6 +9,7 @@ use crate::events::disks::Disk;
 use crate::events::line::{EventLine, EventName};
 use crate::events::title::Ending;
 use crate::state::events::event_summary::{Concern, OpenProblem};
+use crate::state::jobs::{Job, JobAlarm};
 use renew_base::problem::Cause;
 
 /// The time for which a service must be well before its problem ends, so that a check which flaps is one problem.
@@ -106,6 +107,36 @@ impl News<'_> {
             Some(_) if self.open.iter().any(|it| it.concern == concern) => self.repeat(&concern),
             Some(found) => self.begin(concern, found, "is still stopped"),
             None => self.close(&concern, Ending::NoLongerStopped),
+        }
+    }
+
+    /// Takes note of all `jobs` of a service.
+    pub(in crate::events) fn jobs(&mut self, service: &str, jobs: &[Job]) {
+        let concern_of = |job: &Job| Concern::of_job(service, &job.key);
+        for concern in Vec::from_iter(self.open.iter().map(|it| it.concern.clone())) {
+            if concern.is_of_job()
+                && concern.service() == Some(service)
+                && jobs.iter().all(|job| concern_of(job) != concern)
+            {
+                self.close(&concern, Ending::SubjectGone);
+            }
+        }
+        for job in jobs {
+            let (concern, name) = (concern_of(job), &job.key.service);
+            match (&job.alarm, self.open.iter_mut().find(|it| it.concern == concern)) {
+                (None, _) => self.close(&concern, Ending::Recovered),
+                (Some(alarm), Some(open)) => open.problem.message.clone_from(&alarm.message),
+                (Some(JobAlarm { reason, message, .. }), None) => {
+                    let advice = job.advice(service);
+                    let mut found =
+                        LastingProblem::new(EventName::Failed, reason, message, &advice);
+                    found.compose_services.insert(name.clone());
+                    self.begin(concern, &found, &format!("needs a human for its job {name}"));
+                    if let Some(line) = self.lines.last_mut() {
+                        line.output = job.output().cloned();
+                    }
+                }
+            }
         }
     }
 

@@ -8,6 +8,7 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::reported::ReportedProblem;
+use crate::decide::plan::ServiceKey;
 use crate::state::record::faults::KnownFaults;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file;
@@ -23,6 +24,9 @@ const DISK: &str = "disk of ";
 
 /// What stands before the time in the name of sites that were lost together.
 const SITES: &str = "sites lost at ";
+
+/// What stands between the service and the key in the name of a job.
+const JOB: &str = "/job@";
 
 /// Blank space at the end of the file. On a full disk the summary grows into it, or else every
 /// `renew sync` would send the same notice again.
@@ -108,6 +112,15 @@ impl Concern {
     /// The stops on purpose in a service.
     pub fn of_stops(service: &str) -> Concern {
         Concern::Service(format!("{service}/stops"))
+    }
+
+    /// A job of a service.
+    pub fn of_job(service: &str, job: &ServiceKey) -> Concern {
+        Concern::Service(format!("{service}{JOB}{}/{}", job.project, job.service))
+    }
+
+    pub fn is_of_job(&self) -> bool {
+        matches!(self, Concern::Service(name) if name.contains(JOB))
     }
 
     /// The free space on the disk of a folder.

@@ -32,6 +32,7 @@ fn project(record: &ProjectRecord) -> ProjectMemory {
 
 fn service(record: &ServiceRecord) -> ServiceMemory {
     ServiceMemory {
+        image: record.image.clone(),
         image_id: record.image_id.clone(),
         definition: record.compared_sha256().to_owned(),
         files: record.files.clone(),

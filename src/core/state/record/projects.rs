@@ -143,8 +143,20 @@ impl ServiceRecord {
     /// The key of a service's definition that has the id of each image that it mounts, by source.
     pub const MOUNTED_IMAGES: &str = "x-mounted-images";
 
+    /// The key of a job's definition that has its timing.
+    pub const JOB: &str = "x-renew-job";
+
     /// The end of the id of an executable in [`ServiceRecord::files`].
     pub const PROGRAM: &str = "+x";
+
+    /// The timing of a job; `None` for any other compose service.
+    pub fn job_timing(&self) -> Option<&Value> {
+        self.definition["service"].get(Self::JOB)
+    }
+
+    pub fn is_job(&self) -> bool {
+        self.job_timing().is_some()
+    }
 
     /// Lists source and id of the images that its containers mount.
     pub fn mounted_images(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -134,6 +134,7 @@ impl StateDir {
         for folder in FOLDERS
             .iter()
             .chain(&["self", "receivers", "departed", "stopped-orphans", "arrivals", "sites"])
+            .chain(&["jobs"])
             .map(|name| self.root.join(name))
         {
             let _ = match folder == self.models() {
@@ -153,6 +154,11 @@ impl StateDir {
     /// The file that records the child process of a run of `service`.
     pub fn running(&self, service: &str) -> PathBuf {
         self.root.join("running").join(service)
+    }
+
+    /// The file that records the compose process which starts a job of `service`.
+    pub fn running_job(&self, service: &str) -> PathBuf {
+        self.running(&format!("job@{service}"))
     }
 
     /// The file that records the running git process. No service can have its name.

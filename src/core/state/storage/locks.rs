@@ -35,6 +35,21 @@ impl ServiceLock {
     }
 }
 
+/// The lock of the jobs of one service. Its holder may start them and write their state. A run holds
+/// it throughout a change, so that no job starts meanwhile.
+#[derive(Debug)]
+pub struct JobsLock {
+    _lock: Lock,
+    service: String,
+}
+
+impl JobsLock {
+    /// The service whose jobs it locks.
+    pub fn service(&self) -> &str {
+        &self.service
+    }
+}
+
 impl StateDir {
     /// The files of all locks that have ever been taken in the directory.
     pub fn lock_files(&self) -> Vec<PathBuf> {
@@ -101,6 +116,17 @@ impl StateDir {
     pub fn lock_builder(&self) -> Result<Option<Lock>, Problem> {
         // No service has such a name.
         take_if_free(&self.root().join("locks").join("build~"), "the builder")
+    }
+
+    /// Takes the lock of the jobs of a service. Returns `None` if it is taken.
+    ///
+    /// # Errors
+    /// Fails on an I/O error.
+    pub fn lock_jobs(&self, service: &str) -> Result<Option<JobsLock>, Problem> {
+        // No service has such a name.
+        let lock =
+            take_if_free(&self.root().join("locks").join(format!("jobs@{service}")), service);
+        Ok(lock?.map(|lock| JobsLock { _lock: lock, service: service.to_owned() }))
     }
 
     /// Takes the lock that allows one download of a commit at a time. Returns `None` if it is taken.

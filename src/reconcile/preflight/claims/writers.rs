@@ -22,8 +22,8 @@ pub fn unmounted(
     definition: ServiceView<'_>,
     observation: &Observation,
 ) -> Vec<Data> {
-    // renew's own mounts only show it the host.
-    if own::key().as_ref() == Some(key) {
+    // renew's own mounts only show it the host. A job is there to work on the data of others.
+    if own::key().as_ref() == Some(key) || definition.is_job() {
         return Vec::new();
     }
     let mounted = Vec::from_iter(observation.holders_of(key).flat_map(written_by));

@@ -12,6 +12,7 @@ use crate::preflight::handover_sequence::new_data;
 use crate::preflight::obstacles::before_pull;
 use crate::run::admit::{lease, preflight};
 use crate::run::backoff;
+use crate::run::comparison::Comparison;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::snapshots::snapshot_need;
@@ -38,6 +39,10 @@ pub fn starts(
     let depends_on = plan.target.stacks.depends_on();
     let mut early = before_pull(&plan.actions, &depends_on, &unmoved, plan.target.effective());
     early.retain(|action| action.starts_again() || !involves_others(plan, action));
+    // A change has yet to ask whether a job runs.
+    let has_jobs = record.jobs().next().is_some();
+    let comparison = Comparison::new(plan, record);
+    early.retain(|action| !action.schedules() && !(has_jobs && comparison.is_change(action)));
     if early.iter().any(Action::makes) {
         // A compose service may have to change together with one whose image is still to be pulled.
         // If that pull fails, it is healed from the release, so it is not created from git yet.

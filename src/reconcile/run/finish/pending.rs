@@ -203,6 +203,9 @@ pub fn warning(
 ) -> Result<Option<Problem>, Problem> {
     let (mut would_start, mut with_new_mounts) = (Vec::new(), Vec::new());
     for PendingChange { key, has_new_image, in_tree, .. } in &pending.changes {
+        if plan.target.desired.service(key).is_some_and(|it| it.is_job()) {
+            continue;
+        }
         let name = &key.service;
         // Look for a changed mount whose new content has already reached the working tree.
         let moved_mount = changed_mounts(scope, plan, key)

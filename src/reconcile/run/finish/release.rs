@@ -31,6 +31,7 @@ use crate::moved_data::move_over;
 use crate::preflight::accepted::{keep_only, still_accepted};
 use crate::record::{Deployment, after_run, decrypted_files};
 use crate::report::ServiceReport;
+use crate::run::admit::jobs;
 use crate::run::applied::Applied;
 use crate::run::backoff;
 use crate::run::change::{archive, extra_networks, ordered};
@@ -172,6 +173,7 @@ fn write(
     n_kept: usize,
     new: &mut Record,
 ) -> Result<(), Problem> {
+    jobs::enrol(scope, new)?;
     // Skip the write if the file that the run has loaded already has exactly this record.
     if !scope.cx.loaded.take().is_some_and(|it| it.is_stored(scope.name(), new)) {
         scope.cx.state.store(old.lock, new)?;
@@ -289,7 +291,9 @@ fn number_release(
     });
     // A first deployment in which nothing has succeeded, and something has failed or awaits its
     // verdict, is only provisional and gets no number.
-    new.provisional = is_first && deployed.is_empty() && !new.attempts.is_empty();
+    // A job has shown nothing by getting its version.
+    let has_succeeded = deployed.keys().any(|key| !new.service(key).is_some_and(|it| it.is_job()));
+    new.provisional = is_first && !has_succeeded && !new.attempts.is_empty();
     let has_changed = !deployed.is_empty() || is_first || removed_any;
     if new.provisional || !has_changed && !has_adopted_other_version(old, new) {
         return;
@@ -322,17 +326,19 @@ fn number_release(
 /// nothing, as after `docker compose up` by hand. That takes a new release number, because the
 /// content behind a number never changes.
 fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
-    new.services().any(|(key, now)| {
-        old.service(&key).is_some_and(|recorded| {
-            // Another version of compose may print the same definition differently.
-            let is_redefined = recorded.definition_sha256 != now.definition_sha256
-                && recorded.compose_version == now.compose_version;
-            let both_exist = !recorded.image_id.is_empty() && !now.image_id.is_empty();
-            both_exist
-                && recorded.containers != now.containers
-                && (recorded.image_id != now.image_id || is_redefined)
+    // A job leaves without an action, since it has no container to remove.
+    old.jobs().any(|(key, _)| new.service(&key).is_none())
+        || new.services().any(|(key, now)| {
+            old.service(&key).is_some_and(|recorded| {
+                // Another version of compose may print the same definition differently.
+                let is_redefined = recorded.definition_sha256 != now.definition_sha256
+                    && recorded.compose_version == now.compose_version;
+                let both_exist = !recorded.image_id.is_empty() && !now.image_id.is_empty();
+                both_exist
+                    && recorded.containers != now.containers
+                    && (recorded.image_id != now.image_id || is_redefined)
+            })
         })
-    })
 }
 
 /// Returns the probation for the `deployed` compose services that have got new containers; those

@@ -40,7 +40,7 @@ pub fn of(scope: RunScope<'_>, plan: &Plan, actions: &[Action]) -> PullJobs {
 pub fn clashing(scope: RunScope<'_>, plan: &Plan, jobs: &PullJobs) -> UnavailableImages {
     let mut clashing = UnavailableImages::new();
     let services = plan.target.effective().stacks.iter().flat_map(|stack| &stack.services);
-    for (name, other) in services.filter(|(_, it)| it.replicas > 0) {
+    for (name, other) in services.filter(|(_, it)| it.is_run()) {
         let theirs = &other.policy.platform;
         for job in jobs.iter().filter(|it| it.reference == other.image && it.platform != *theirs) {
             let Some(info) = scope.cx.clients.info().filter(|it| !it.containerd_store()) else {

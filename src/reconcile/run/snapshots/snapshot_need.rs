@@ -154,9 +154,13 @@ pub fn new_images(scope: RunScope<'_>, plan: &Plan, actions: &[Action], method: 
 /// includes a compose service that is new.
 fn changes_image(plan: &Plan, action: &Action) -> bool {
     let (key, observation) = (action.key(), &plan.observation);
-    // A compose service whose change has to wait stays on the version of its release.
-    let Some(declared) =
-        plan.target.desired.service(&key).filter(|_| plan.target.follows_git(&key))
+    // A compose service whose change has to wait stays on the version of its release. The image of a
+    // job does not start in this run.
+    let Some(declared) = plan
+        .target
+        .desired
+        .service(&key)
+        .filter(|it| plan.target.follows_git(&key) && !it.is_job())
     else {
         return false;
     };

@@ -232,7 +232,7 @@ impl Versions<'_> {
     ) -> bool {
         let mut containers = self.observation.containers_of(key).peekable();
         if containers.peek().is_none() {
-            return *key == action.key() || !data_of(recorded).is_empty();
+            return *key == action.key() && !recorded.is_job() || !data_of(recorded).is_empty();
         }
         containers.any(|container| ties::holds_data(self.scope, container, &recorded.files))
     }

@@ -161,6 +161,7 @@ fn started(plan: &Plan, applied: &Applied) -> BTreeSet<ServiceKey> {
     let started =
         applied.tried.iter().filter(|it| it.makes() || it.starts_again() && !it.restarts());
     // The changes that no run has verified yet count too, such as those of a killed run.
+    let started = started.filter(|it| !it.schedules());
     let all = started.map(Action::key).chain(plan.observation.unverified.iter().cloned());
     all.filter(|key| applied.is_good(key) && !plan.observation.is_completed(key)).collect()
 }

@@ -88,6 +88,11 @@ impl<'m> ServiceView<'m> {
         declared.map_or(1, |count| u32::try_from(count).unwrap_or(u32::MAX))
     }
 
+    /// Returns true if it runs on a schedule. It has no replicas then.
+    pub fn is_job(self) -> bool {
+        self.0.get(ServiceRecord::JOB).is_some()
+    }
+
     /// The order of an update under `deploy`, which only a swarm follows.
     pub fn update_order(self) -> Option<&'m str> {
         self.0["deploy"]["update_config"]["order"].as_str()

@@ -7,7 +7,7 @@ use crate::docker::engine::client::{Engine, refusal};
 use crate::docker::engine::error::EngineError;
 use crate::docker::engine::types::{ContainerId, Environment};
 use crate::docker::engine::wire::LogSource;
-use renew_base::sys::net::http::escape;
+use renew_base::sys::net::http::{HttpError, PolledResponse, escape};
 
 /// The head of a frame: the stream, three zeros, the length in four bytes (Engine API, "Attach to a
 /// container").
@@ -65,6 +65,50 @@ pub fn log_tail(
     Ok(Some(tail))
 }
 
+/// The output of a container without a terminal, from its start on and as it is written.
+pub struct LiveLog {
+    response: PolledResponse,
+    /// The bytes that make no whole frame yet.
+    framed: Vec<u8>,
+}
+
+impl LiveLog {
+    /// Asks for the log.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn open(engine: &Engine, id: &ContainerId) -> Result<LiveLog, EngineError> {
+        let (version, id) = (engine.api_version(), escape(id.as_str()));
+        let path = format!("/v{version}/containers/{id}/logs?stdout=1&stderr=1&follow=1");
+        let response = PolledResponse::get(&engine.socket, &path, &[])
+            .map_err(|cause| EngineError::from_http(&engine.socket, HttpError::Io(cause)))?;
+        Ok(LiveLog { response, framed: Vec::new() })
+    }
+
+    /// Appends what has been written since the last call to `text`. Returns true once no more can come.
+    pub fn poll(&mut self, text: &mut Vec<u8>) -> bool {
+        let has_ended = self.response.poll(&mut self.framed).unwrap_or(true);
+        if self.response.status() == Some(200) {
+            let mut end = 0;
+            while let Some(next) = frame_end(&self.framed[end..]) {
+                end += next;
+            }
+            text.extend(unframed(self.framed.drain(..end).as_slice()));
+        }
+        has_ended
+    }
+}
+
+/// The length of the first frame, if all of it is there.
+fn frame_end(bytes: &[u8]) -> Option<usize> {
+    let end = FRAME_HEAD_BYTES + payload_bytes(bytes.get(..FRAME_HEAD_BYTES)?);
+    (end <= bytes.len()).then_some(end)
+}
+
+fn payload_bytes(head: &[u8]) -> usize {
+    head[4..].iter().fold(0, |length, byte| length << 8 | usize::from(*byte))
+}
+
 /// Removes the variables that come from the image. They are paths and versions, not secrets, and
 /// masking them would make a log hard to read.
 fn without_image_env(
@@ -84,8 +128,7 @@ fn without_image_env(
 pub fn unframed(bytes: &[u8]) -> Vec<u8> {
     let (mut rest, mut text) = (bytes, Vec::with_capacity(bytes.len()));
     while let Some((head, tail)) = rest.split_at_checked(FRAME_HEAD_BYTES) {
-        let length = head[4..].iter().fold(0, |length, byte| length << 8 | usize::from(*byte));
-        let (frame, after) = tail.split_at(length.min(tail.len()));
+        let (frame, after) = tail.split_at(payload_bytes(head).min(tail.len()));
         text.extend_from_slice(frame);
         rest = after;
     }

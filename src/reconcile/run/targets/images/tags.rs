@@ -112,7 +112,7 @@ fn staying(target: &Target, record: &Record) -> BTreeMap<String, String> {
     let mut following = BTreeSet::new();
     for (key, declared) in target.effective().services() {
         // renew starts no container for these, so they have no say.
-        if declared.policy.changes == Changes::Observed || declared.replicas == 0 {
+        if declared.policy.changes == Changes::Observed || !declared.is_run() {
             continue;
         }
         if target.follows_git(&key) && !keeping.contains(&key) {
@@ -163,7 +163,7 @@ fn is_effective(
         });
         let mut ids: Vec<&String> = containers.map(|container| &container.image_id).collect();
         // Without containers, the image of the release counts.
-        if ids.is_empty() && user.replicas > 0 {
+        if ids.is_empty() && user.is_run() {
             let Some(recorded) = observation.record.service(&key) else { return false };
             ids.push(&recorded.image_id);
         }

@@ -1,0 +1,140 @@
+//! Runs one job now, and follows it to its end.
+
+use std::time::Duration;
+
+use super::PACE;
+use super::tending::Tending;
+use crate::observe::last_output::know_variables;
+use renew_base::problem::{Cause, Problem, Trouble};
+use renew_base::secrets::{self, SecretScope};
+use renew_clients::connections::Clients;
+use renew_clients::docker::engine::{ContainerId, LiveLog, log_tail};
+use renew_core::config::{Config, Service};
+use renew_core::state::jobs::{Job, JobRun, Jobs};
+use renew_core::state::{Record, StateDir};
+
+/// The time between two looks at the output.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time for which a request waits for the lock. A change holds it for longer.
+const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Starts the job `name`, tells of that as `started`, and gives each piece of its output to `show`,
+/// with secrets hidden. Returns its run.
+///
+/// # Errors
+/// Fails if there is no such job, or if it has to wait. After a request to stop renew, it goes on running.
+pub fn run_now(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+    name: &str,
+    started: impl FnOnce(),
+    mut show: impl FnMut(&str),
+) -> Result<JobRun, Problem> {
+    let (_secrets, state) = (SecretScope::open(), StateDir::at(&config.state_dir));
+    let (id, mut log) = match start(clients, config, service, name)? {
+        Start::Failed(run) => return Ok(*run),
+        Start::Running(id, log) => (id, log),
+    };
+    started();
+    let (clock, mut text) = (clients.clock, Vec::new());
+    let mut reviewed = clock.now();
+    loop {
+        let has_ended = log.poll(&mut text);
+        // A secret may arrive in two pieces, so only whole lines are shown.
+        let lines = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        let ready = text.drain(..if has_ended { text.len() } else { lines });
+        show(&secrets::hide_in_output(&String::from_utf8_lossy(ready.as_slice())));
+        drop(ready);
+        if has_ended || clock.now() - reviewed >= PACE {
+            reviewed = clock.now();
+            review(clients, config, service)?;
+        }
+        // Another process may have judged it.
+        let jobs = if has_ended { Jobs::of(&state, service.name.as_str())? } else { None };
+        let jobs = jobs.unwrap_or_default().all;
+        if let Some(run) =
+            jobs.iter().filter_map(|it| it.last.as_ref()).find(|it| it.container == id.0)
+        {
+            return Ok(run.clone());
+        }
+        if has_ended
+            && jobs.iter().filter_map(|it| it.running.as_ref()).all(|it| it.container != id.0)
+        {
+            let message = format!("the result of the job {name} is no longer stored");
+            return Err(Problem::setup(Cause::Busy, message, "see `renew status`"));
+        }
+        if clients.cancel.is_set() {
+            return Err(
+                Problem::interrupted().with_message(format!("the job {name} goes on running"))
+            );
+        }
+        clock.sleep(POLL_INTERVAL);
+    }
+}
+
+enum Start {
+    Running(ContainerId, Box<LiveLog>),
+    Failed(Box<JobRun>),
+}
+
+fn start(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+    name: &str,
+) -> Result<Start, Problem> {
+    let (state, clock) = (StateDir::at(&config.state_dir), clients.clock);
+    let must_wait = |obstacle: &str| {
+        let message = format!("the job {name} waits for {obstacle}");
+        Problem::new(Trouble::Refused, Cause::Busy, message, "try again after that")
+    };
+    let began = clock.monotonic();
+    let lock = loop {
+        match state.lock_jobs(service.name.as_str())? {
+            Some(lock) => break lock,
+            None if clock.monotonic() < began + LOCK_PATIENCE => clock.sleep(POLL_INTERVAL),
+            None => return Err(must_wait(Job::CHANGE)),
+        }
+    };
+    let record = state.record(service.name.as_str())?;
+    record.keep_secret();
+    let mut tending = Tending::new(clients, config, service, &record, &lock)?;
+    let is_it = |key: &_| record.jobs().any(|(it, _)| it == *key && it.service == name);
+    let index = tending.jobs.all.iter().position(|job| is_it(&job.key));
+    let index = index.ok_or_else(|| unknown(service, &record, name))?;
+    let obstacle = tending.review().and_then(|()| tending.start(index));
+    let job = tending.jobs.all[index].clone();
+    tending.finish()?;
+    match (obstacle?, job.running, job.last) {
+        (Some(obstacle), ..) => Err(must_wait(&obstacle.to_string())),
+        (None, None, Some(run)) => Ok(Start::Failed(Box::new(run))),
+        // The log is opened under the lock, before anybody can remove the container.
+        (None, running, _) => {
+            let id = ContainerId(running.map(|it| it.container).unwrap_or_default());
+            log_tail(clients.engine()?, &id, 0)?.inspect(know_variables);
+            let log = LiveLog::open(clients.engine()?, &id)?;
+            Ok(Start::Running(id, Box::new(log)))
+        }
+    }
+}
+
+/// Judges the jobs that have ended, unless somebody else is at it.
+fn review(clients: &Clients<'_>, config: &Config, service: &Service) -> Result<(), Problem> {
+    let (state, name) = (StateDir::at(&config.state_dir), service.name.as_str());
+    let Some(lock) = state.lock_jobs(name)? else { return Ok(()) };
+    let record = state.record(name)?;
+    let mut tending = Tending::new(clients, config, service, &record, &lock)?;
+    tending.review().and_then(|()| tending.finish())
+}
+
+fn unknown(service: &Service, record: &Record, name: &str) -> Problem {
+    let names = Vec::from_iter(record.jobs().map(|(key, _)| key.service));
+    let resolution = match names.is_empty() {
+        true => "name it under `x-renew.jobs`, as docs/jobs.md shows, and sync".to_owned(),
+        false => format!("its jobs are: {}", names.join(", ")),
+    };
+    let message = format!("the release of {} has no job {name} on this host", service.name);
+    Problem::setup(Cause::Config, message, resolution)
+}
