@@ -4,6 +4,7 @@ pub(super) mod doco_cd;
 pub(super) mod hosts;
 pub(super) mod inactive;
 pub(super) mod layout;
+mod old_jobs;
 pub(super) mod old_tool;
 pub(super) mod parts;
 pub(super) mod tree;

@@ -1,8 +1,8 @@
 //! Recognises the tool that deployed a repository until now. renew must neither start nor heal it:
 //! it would undo renew's rollbacks.
 
-use super::parts;
 use super::tree::{Tree, name_of};
+use super::{old_jobs, parts};
 use crate::doctor::UPDATERS;
 use crate::init::draft::Draft;
 use crate::init::entry::{DraftService, OBSERVE};
@@ -57,6 +57,7 @@ pub fn examine(tree: &Tree, service: &mut DraftService, draft: &mut Draft) -> Op
     {
         return Some(format!("{tool} is a deploy tool, and would work against renew"));
     }
+    draft.notes.extend(old_jobs::notes(tree, service));
     if others.is_empty() && consoles.is_empty() {
         // The operator has asked for the updater itself.
         return None;
