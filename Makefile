@@ -123,7 +123,7 @@ crossings: setup-test build-engine-tests
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
 ## with a busy customer, OF=configs a program that rewrites its config,
-## OF=sites wrong routes, and OF=reporting hangs.
+## OF=sites wrong routes, OF=jobs a job, and OF=reporting hangs.
 histories: setup-rest build-engine-tests
 	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,rest) $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 

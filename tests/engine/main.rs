@@ -242,6 +242,13 @@ mod install {
     pub mod systemd_boot;
     pub mod walkthroughs;
 }
+mod jobs {
+    mod cases;
+    mod guide;
+    mod histories;
+    mod main_cases;
+    mod shop;
+}
 mod networks {
     mod by_hand;
     mod edge;

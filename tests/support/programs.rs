@@ -68,7 +68,7 @@ impl Program {
             Program::Postgres => files.postgres(),
             Program::PostgresWithPassword => {
                 files.postgres();
-                for command in ["pg_isready", "pg_dump", "pg_dumpall"] {
+                for command in ["pg_isready", "pg_dump", "pg_dumpall", "pg_restore"] {
                     files.command(&postgres_home().join("bin").join(command));
                 }
                 files.text("/bin/database", include_str!("../programs/postgres-password.sh"));

@@ -11,7 +11,7 @@
 pub mod configs;
 pub mod generator;
 mod histories;
-mod host;
+pub mod host;
 mod ledger;
 pub mod search;
 mod steps;
