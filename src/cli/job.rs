@@ -31,8 +31,6 @@ shows its output with secrets hidden. The run counts like any other: a failure
 needs a human, and a success ends that. If this command is interrupted, the job
 goes on.
 
-{options}
-
 Exit codes: that of the job; 1 if there is no such job, or if it has failed
 without a code of its own; 3 if it has to wait, as during a pause or a change.
 

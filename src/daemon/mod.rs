@@ -130,8 +130,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
     let queries = Queries::new(&shared, &clock, setup.poll);
     let listener = WebListener::new(&queries, &sender);
-    let handler = requests::handler(Arc::clone(&queries), sender.clone());
-    listen(&mut supervisor, &config, handler)?;
+    listen(&mut supervisor, &config, requests::handler(Arc::clone(&queries), sender.clone()))?;
     let rejected_since = setup.rejected.then_some(since);
     let mut daemon = Daemon {
         reloader: Reloader::new(setup.path, setup.load, Arc::clone(&clock), rejected_since),

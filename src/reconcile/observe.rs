@@ -22,6 +22,7 @@ pub mod health;
 pub mod hooks;
 pub mod images;
 pub mod interrupted;
+pub mod jobs;
 pub mod last_output;
 pub mod listeners;
 pub mod mounted_text;

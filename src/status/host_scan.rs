@@ -146,6 +146,7 @@ impl<'c> HostScan<'c> {
         for index in 0..self.status.services.len() {
             let service = &mut self.status.services[index];
             service.answers.sight = poll.ok().and_then(|sight| sight.get(&service.name).cloned());
+            service.end_jobs();
             if let Some(entries) = suspensions(&self.status.services[index], &self.status) {
                 let left_down = &mut self.status.services[index].record.left_down;
                 left_down.retain(|entry| entry.stopped_by.is_none());

@@ -3,8 +3,8 @@
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 
-use super::service::ServiceStatus;
 use super::time::{ago, ahead, took};
+use renew_core::answers::ServiceAnswers;
 use renew_core::state::history::ContainerEvidence;
 use renew_core::state::jobs::{Job, JobSuccess};
 
@@ -32,15 +32,10 @@ pub struct JobPart<'s> {
 }
 
 impl<'s> JobPart<'s> {
-    /// Lists the jobs of a service.
-    pub fn all(service: &'s ServiceStatus) -> Vec<JobPart<'s>> {
-        service.jobs.iter().map(|job| JobPart::of(job, service)).collect()
-    }
-
-    fn of(job: &'s Job, service: &ServiceStatus) -> JobPart<'s> {
-        let now = service.answers.at;
+    pub(super) fn of(job: &'s Job, answers: &ServiceAnswers) -> JobPart<'s> {
+        let now = answers.at;
         // Nobody can note that while a change holds the lock of the jobs.
-        let is_delayed = job.running.is_none() && job.is_due(now) && service.answers.is_deploying();
+        let is_delayed = job.running.is_none() && job.is_due(now) && answers.is_deploying();
         JobPart {
             project: &job.key.project,
             compose_service: &job.key.service,

@@ -209,7 +209,7 @@ fn sites(out: &mut Exposition, status: &HostStatus) {
 }
 
 fn jobs(out: &mut Exposition, status: &HostStatus) {
-    let all = Vec::from_iter(status.services.iter().map(|it| (&it.name, JobPart::all(it))));
+    let all = Vec::from_iter(status.services.iter().map(|it| (&it.name, it.job_parts())));
     for (name, help, value) in PER_JOB {
         out.family(name, help);
         for (service, job) in

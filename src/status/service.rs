@@ -312,6 +312,22 @@ impl ServiceStatus {
         images::list(&self.record, &self.history)
     }
 
+    /// Shows the jobs as ended whose containers the engine shows so.
+    pub(super) fn end_jobs(&mut self) {
+        for (key, run) in self.answers.sight.iter().flat_map(|sight| &sight.ended_jobs) {
+            let is_it = |job: &&mut Job| {
+                job.key == *key
+                    && job.running.as_ref().is_some_and(|it| it.container == run.container)
+            };
+            self.jobs.iter_mut().filter(is_it).for_each(|job| job.end(run.clone()));
+        }
+    }
+
+    /// Lists its jobs on this host.
+    pub fn job_parts(&self) -> Vec<JobPart<'_>> {
+        self.jobs.iter().map(|job| JobPart::of(job, &self.answers)).collect()
+    }
+
     /// The versions or else the tags of its images, each once.
     pub fn version(&self) -> String {
         let mut all = Vec::new();
@@ -395,7 +411,7 @@ impl ServiceStatus {
             inactive: inactive.collect(),
             left_down: &self.record.left_down,
             building: self.building.as_ref(),
-            jobs: JobPart::all(self),
+            jobs: self.job_parts(),
             release: self.record.release,
             commit: Some(self.record.commit.as_str()).filter(|commit| !commit.is_empty()),
             images: self.images(),

@@ -114,6 +114,7 @@ const OTHERS: &[(&str, &[&str])] = &[
             "stacks/stack/secrets.rs",
             "base/secrets/reading.rs",
             "reconcile/run/change/evidence.rs",
+            "reconcile/jobs/on_request.rs",
             "stacks/resolve/spec.rs",
             "stacks/source/outlines.rs",
             "stacks/source/folders.rs",

@@ -107,7 +107,7 @@ fn jobs(rows: &[&ServiceStatus], status: &Overview) -> Vec<String> {
     let of_service = |service: &&ServiceStatus| {
         let describe =
             |job: &JobPart<'_>| format!("{}: the job {}", service.name, job.describe(status.at));
-        Vec::from_iter(JobPart::all(service).iter().map(describe))
+        Vec::from_iter(service.job_parts().iter().map(describe))
     };
     rows.iter().flat_map(of_service).collect()
 }

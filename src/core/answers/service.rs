@@ -10,6 +10,7 @@ use crate::decide::answers::{AgainstGit, Health, WaitsFor};
 use crate::decide::next_command::start_advice;
 use crate::decide::plan::{RefusalKind, ServiceKey};
 use crate::state::StoredKey::{self, Known};
+use crate::state::jobs::JobRun;
 use crate::state::record::stops::Stop;
 use crate::state::repository::head::Head;
 use crate::state::runs::compared::{Compared, Position, Prospect};
@@ -36,6 +37,8 @@ pub struct ServiceSight {
     pub strangers: Vec<(ServiceKey, String)>,
     /// The checks that do not count in `health` since they have never passed: their names, and what they show.
     pub waived: BTreeMap<ServiceKey, (String, Health)>,
+    /// The runs of jobs that have ended, and that nobody has judged yet.
+    pub ended_jobs: Vec<(ServiceKey, JobRun)>,
 }
 
 /// The answers for one service.

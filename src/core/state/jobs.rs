@@ -15,7 +15,6 @@ use super::record::projects::ServiceRecord;
 use super::storage::dir::{StateDir, service_name};
 use super::storage::file::{self, FileFormat, StateFile};
 use super::storage::locks::JobsLock;
-use crate::config::stack_settings::JobTiming;
 use crate::decide::plan::ServiceKey;
 use crate::decide::timing::job::{JobTimes, RUNNING_MAX};
 use crate::decide::timing::schedule::Schedule;
@@ -141,7 +140,8 @@ impl Jobs {
         let kept = self.all.iter().filter(|job| job.running.is_some() || is_released(&job.key));
         self.all = kept.cloned().collect();
         for (key, released) in release.jobs() {
-            let schedule = released.job_timing().map_or("", |it| JobTiming(it).schedule());
+            let schedule =
+                released.job_timing().and_then(|it| it["schedule"].as_str()).unwrap_or_default();
             match self.all.iter_mut().find(|job| job.key == key) {
                 Some(job) => job.follow(schedule, now),
                 None => self.all.push(Job::new(key, schedule, now)),
@@ -262,7 +262,9 @@ impl Job {
     /// What a person can do about its alarm.
     pub fn advice(&self, service: &str) -> String {
         let ServiceKey { service: name, .. } = &self.key;
+        let has_failed = self.last.as_ref().is_some_and(|it| it.failure.is_some());
         match &self.running {
+            Some(_) if has_failed => "it is running again, and a success ends this".to_owned(),
             Some(_) => {
                 let container = container_name(&self.key);
                 format!(

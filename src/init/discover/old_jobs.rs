@@ -58,7 +58,7 @@ fn notes_on(yaml: &Yaml) -> Vec<String> {
                      command and `profiles: [jobs]`, which reaches {service} by its name or its volumes"
                 ),
                 _ => format!(
-                    "Add a compose service {name} with its image, its command and `profiles: [jobs]`"
+                    "Add a compose service {name} with an image, its command and `profiles: [jobs]`"
                 ),
             };
             notes.push(advice("Ofelia", name, &step, labels, COVERED_IN_OFELIA));
@@ -99,6 +99,11 @@ fn advice(tool: &str, job: &str, step: &str, labels: &Labels<'_>, covered: &[&st
 /// The schedule as renew reads it. Of six fields the first is the second, which renew does not have.
 fn translated(written: &str) -> Option<String> {
     let fields = Vec::from_iter(written.split_whitespace());
+    if let [seconds, "*", "*", "*", "*", "*"] = fields[..]
+        && let Some(Ok(step @ 1..=30)) = seconds.strip_prefix("*/").map(str::parse::<u8>)
+    {
+        return Some(format!("@every {step}s"));
+    }
     let has_second = fields.len() == 6 && fields[0].parse::<u8>().is_ok();
     let schedule = fields[usize::from(has_second)..].join(" ").replace('?', "*");
     Schedule::parse(&schedule).is_ok().then_some(schedule)
@@ -129,10 +134,10 @@ mod tests {
                 ["reaches db by its name", "dump: { schedule: \"30 2 * * *\" }", "}`. Then take"],
             ),
             (
-                "{ofelia.job-run.poll.schedule: '*/5 * * * * *', ofelia.job-run.poll.tty: 'true'}",
+                "{ofelia.job-run.poll.schedule: '5,10 * * * * *', ofelia.job-run.poll.tty: 'true'}",
                 [
                     "Add a compose service poll",
-                    "of `tty`, the schedule `*/5 * * * * *`.",
+                    "of `tty`, the schedule `5,10 * * * * *`.",
                     "of Ofelia off",
                 ],
             ),
@@ -141,6 +146,7 @@ mod tests {
             assert!(expected.iter().all(|it| notes.contains(it)), "{notes}");
         }
         assert_eq!(notes_for("{cd.doco.job.enabled: 'false', cd.doco.job.schedule: '@daily'}"), "");
+        assert_eq!(translated("*/10 * * * * *").unwrap(), "@every 10s");
         assert_eq!(notes_for("[ofelia.enabled=true]"), "");
     }
 }

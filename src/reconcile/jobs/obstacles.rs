@@ -4,21 +4,31 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 
-use super::tending::Tending;
 use crate::observe::condition::was_stopped_on_purpose;
 use crate::observe::health::{examination::Depth, of_service};
 use crate::observe::images::local_image::is_here;
 use crate::sites::changes::is_changing;
 use renew_base::problem::Problem;
+use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
-use renew_core::config::Mode;
+use renew_core::config::{Mode, Service};
 use renew_core::decide::answers::Health;
 use renew_core::decide::plan::{ServiceKey, StopTool};
-use renew_core::state::jobs::Job;
-use renew_core::state::{CopyStage, Record, ServiceRecord, pause};
+use renew_core::state::jobs::{Job, Jobs};
+use renew_core::state::{CopyStage, Record, ServiceRecord, StateDir, pause};
 use renew_stacks::model::Model;
 use renew_stacks::model::network::hosts::HostNames;
+use renew_stacks::model::storage::decrypted;
 use renew_stacks::model::views::ServiceView;
+
+/// A service, with the state of its release and of its jobs.
+pub(super) struct Situation<'a> {
+    pub clients: &'a Clients<'a>,
+    pub service: &'a Service,
+    pub state: &'a StateDir,
+    pub record: &'a Record,
+    pub jobs: &'a Jobs,
+}
 
 /// Something that a job waits for. Its words continue "waits for".
 pub enum Obstacle {
@@ -68,12 +78,12 @@ impl fmt::Display for Obstacle {
 /// # Errors
 /// Fails if the engine does not answer, or the pause cannot be read.
 pub(super) fn find(
-    tending: &Tending<'_>,
+    situation: &Situation<'_>,
     key: &ServiceKey,
     job: &ServiceRecord,
 ) -> Result<Option<Obstacle>, Problem> {
-    let Tending { clients, record, .. } = *tending;
-    if let Some(obstacle) = in_state(tending, key, job)? {
+    let Situation { clients, record, .. } = *situation;
+    if let Some(obstacle) = in_state(situation, key, job)? {
         return Ok(Some(obstacle));
     }
     let mut containers = clients.engine()?.all_of(&key.project)?;
@@ -90,18 +100,18 @@ pub(super) fn find(
     }
     let sight = of_service(clients, record, containers.iter(), Depth::Present)?;
     let taken_down = sight.stops.iter().map(|it| &it.key).find(|it| it.project == key.project);
-    if let Some(stopped) = taken_down.cloned().or(stopped(tending, key, &containers)?) {
+    if let Some(stopped) = taken_down.cloned().or(stopped(situation, key, &containers)?) {
         return Ok(Some(Obstacle::Stop(stopped.service)));
     }
     let is_well = |health: &Health| health.is_well() && *health != Health::Stopped;
     let mut needed = needs(record, key, job, &containers).into_iter();
     let failing = needed.find(|it| sight.health.get(it).is_some_and(|health| !is_well(health)));
-    let failing = failing.or(failing_elsewhere(tending, job, &containers)?);
+    let failing = failing.or(failing_elsewhere(situation, job, &containers)?);
     Ok(failing.map(|it| Obstacle::Dependency(it.service)))
 }
 
 fn in_state(
-    Tending { clients, service, state, record, jobs, .. }: &Tending<'_>,
+    Situation { clients, service, state, record, jobs }: &Situation<'_>,
     key: &ServiceKey,
     job: &ServiceRecord,
 ) -> Result<Option<Obstacle>, Problem> {
@@ -119,30 +129,18 @@ fn in_state(
         Some(Obstacle::Change)
     } else if jobs.yield_to_change(now) || record.order.is_some() {
         Some(Obstacle::ReadyChange)
-    } else if lacks_file_in(&state.opened(), &job.definition) {
+    } else if decrypted::of_definition(&job.definition).values().any(|it| !Path::new(it).exists()) {
+        // The engine would mount an empty directory in the place of a file.
         Some(Obstacle::DecryptedFiles)
     } else {
         None
     })
 }
 
-/// Returns true if a `definition` names a file in this `folder` that is not there, as after a reboot.
-/// The engine would mount an empty directory in its place.
-fn lacks_file_in(folder: &Path, definition: &serde_json::Value) -> bool {
-    match definition {
-        serde_json::Value::String(text) => {
-            Path::new(text).starts_with(folder) && !Path::new(text).exists()
-        }
-        serde_json::Value::Array(all) => all.iter().any(|it| lacks_file_in(folder, it)),
-        serde_json::Value::Object(all) => all.values().any(|it| lacks_file_in(folder, it)),
-        _ => false,
-    }
-}
-
 /// Finds a compose service in the stack of a job whose container is paused, or stopped on purpose.
 /// One that sleeps until the next request does not count.
 fn stopped(
-    Tending { clients, record, .. }: &Tending<'_>,
+    Situation { clients, record, .. }: &Situation<'_>,
     job: &ServiceKey,
     containers: &[Container],
 ) -> Result<Option<ServiceKey>, Problem> {
@@ -187,7 +185,7 @@ fn needs(
 /// Finds a compose service of another stack that a `job` names in a shared network, and that has no
 /// container which works.
 fn failing_elsewhere(
-    tending: &Tending<'_>,
+    situation: &Situation<'_>,
     job: &ServiceRecord,
     own: &[Container],
 ) -> Result<Option<ServiceKey>, Problem> {
@@ -196,7 +194,7 @@ fn failing_elsewhere(
     if networks.is_empty() {
         return Ok(None);
     }
-    let mut all = tending.clients.engine()?.in_networks(&networks)?;
+    let mut all = situation.clients.engine()?.in_networks(&networks)?;
     all.retain(|it| it.is_lasting() && !it.compose_service.is_empty());
     // Many stacks have a `db`. The name is served if any of them works.
     let is_served = |name: &str| {

@@ -16,6 +16,9 @@ use renew_core::state::{Record, StateDir};
 /// The time between two looks at the output.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The time that the rest of the output gets once the job has ended.
+const LAST_OUTPUT: Duration = Duration::from_secs(2);
+
 /// The time for which a request waits for the lock. A change holds it for longer.
 const LOCK_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -39,39 +42,52 @@ pub fn run_now(
     };
     started();
     let (clock, mut text) = (clients.clock, Vec::new());
-    let mut reviewed = clock.now();
-    loop {
+    let mut show_output = |is_last: bool| {
         let has_ended = log.poll(&mut text);
         // A secret may arrive in two pieces, so only whole lines are shown.
         let lines = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-        let ready = text.drain(..if has_ended { text.len() } else { lines });
+        let ready = text.drain(..if has_ended || is_last { text.len() } else { lines });
         show(&secrets::hide_in_output(&String::from_utf8_lossy(ready.as_slice())));
-        drop(ready);
-        if has_ended || clock.now() - reviewed >= PACE {
+        has_ended
+    };
+    let mut reviewed = clock.now();
+    loop {
+        // The engine may keep the log of a removed container open, so its end is only a hint.
+        if show_output(false) || clock.now() - reviewed >= PACE {
             reviewed = clock.now();
             review(clients, config, service)?;
-        }
-        // Another process may have judged it.
-        let jobs = if has_ended { Jobs::of(&state, service.name.as_str())? } else { None };
-        let jobs = jobs.unwrap_or_default().all;
-        if let Some(run) =
-            jobs.iter().filter_map(|it| it.last.as_ref()).find(|it| it.container == id.0)
-        {
-            return Ok(run.clone());
-        }
-        if has_ended
-            && jobs.iter().filter_map(|it| it.running.as_ref()).all(|it| it.container != id.0)
-        {
-            let message = format!("the result of the job {name} is no longer stored");
-            return Err(Problem::setup(Cause::Busy, message, "see `renew status`"));
+            if let Some(run) = result(&state, service, name, &id)? {
+                let deadline = clock.monotonic() + LAST_OUTPUT;
+                while !show_output(false) && clock.monotonic() < deadline {
+                    clock.sleep(POLL_INTERVAL);
+                }
+                show_output(true);
+                return Ok(run);
+            }
         }
         if clients.cancel.is_set() {
-            return Err(
-                Problem::interrupted().with_message(format!("the job {name} goes on running"))
-            );
+            let left =
+                Problem::interrupted().with_message(format!("the job {name} goes on running"));
+            return Err(left.with_resolution("`renew status` shows its result".to_owned()));
         }
         clock.sleep(POLL_INTERVAL);
     }
+}
+
+/// The run in the container `id`, once this process or another has judged it.
+fn result(
+    state: &StateDir,
+    service: &Service,
+    name: &str,
+    id: &ContainerId,
+) -> Result<Option<JobRun>, Problem> {
+    let jobs = Jobs::of(state, service.name.as_str())?.unwrap_or_default().all;
+    if jobs.iter().filter_map(|it| it.running.as_ref()).any(|it| it.container == id.0) {
+        return Ok(None);
+    }
+    let message = format!("the result of the job {name} is no longer stored");
+    let run = jobs.into_iter().filter_map(|it| it.last).find(|it| it.container == id.0);
+    run.map(Some).ok_or_else(|| Problem::setup(Cause::Busy, message, "see `renew status`"))
 }
 
 enum Start {
@@ -90,6 +106,10 @@ fn start(
         let message = format!("the job {name} waits for {obstacle}");
         Problem::new(Trouble::Refused, Cause::Busy, message, "try again after that")
     };
+    let record = state.record(service.name.as_str())?;
+    if record.jobs().all(|(key, _)| key.service != name) {
+        return Err(unknown(service, &record, name));
+    }
     let began = clock.monotonic();
     let lock = loop {
         match state.lock_jobs(service.name.as_str())? {
@@ -98,6 +118,7 @@ fn start(
             None => return Err(must_wait(Job::CHANGE)),
         }
     };
+    // A run may have stored another release meanwhile.
     let record = state.record(service.name.as_str())?;
     record.keep_secret();
     let mut tending = Tending::new(clients, config, service, &record, &lock)?;
@@ -132,7 +153,8 @@ fn review(clients: &Clients<'_>, config: &Config, service: &Service) -> Result<(
 fn unknown(service: &Service, record: &Record, name: &str) -> Problem {
     let names = Vec::from_iter(record.jobs().map(|(key, _)| key.service));
     let resolution = match names.is_empty() {
-        true => "name it under `x-renew.jobs`, as docs/jobs.md shows, and sync".to_owned(),
+        true => "a sync has to deploy it first; see `x-renew.jobs` and its `hosts` in docs/jobs.md"
+            .to_owned(),
         false => format!("its jobs are: {}", names.join(", ")),
     };
     let message = format!("the release of {} has no job {name} on this host", service.name);

@@ -3,27 +3,28 @@
 
 use chrono::{DateTime, Utc};
 
-use super::obstacles::{self, Obstacle};
+use super::obstacles::{self, Obstacle, Situation};
 use crate::apply::job::JobContainers;
 use crate::observe::engine_outage::{SETTLING, is_up_since};
+use crate::observe::jobs::{ended_run, is_overdue};
 use crate::observe::last_output::evidence;
 use renew_base::problem::Problem;
 use renew_base::secrets;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, ContainerId, Inspected, State, log_tail};
-use renew_core::config::stack_settings::JobTiming;
 use renew_core::config::{Config, Service};
 use renew_core::decide::plan::ServiceKey;
 use renew_core::events;
 use renew_core::state::history::{ContainerEvidence, LINES_MAX};
 use renew_core::state::jobs::{Job, JobRun, Jobs, container_name};
 use renew_core::state::{JobsLock, Record, StateDir};
+use renew_stacks::stack::secrets::{of_cache, of_released};
 
 pub struct Tending<'a> {
-    pub(super) clients: &'a Clients<'a>,
-    pub(super) service: &'a Service,
-    pub(super) state: StateDir,
-    pub(super) record: &'a Record,
+    clients: &'a Clients<'a>,
+    service: &'a Service,
+    state: StateDir,
+    record: &'a Record,
     config: &'a Config,
     lock: &'a JobsLock,
     pub jobs: Jobs,
@@ -57,12 +58,9 @@ impl<'a> Tending<'a> {
         for index in 0..self.jobs.all.len() {
             self.review_one(index)?;
             let job = &self.jobs.all[index];
-            let Some(running) = &job.running else { continue };
-            let timing = self.record.service(&job.key).and_then(|it| it.job_timing());
-            let timeout = timing.and_then(|it| JobTiming(it).timeout());
-            let lasted = (self.now() - running.since).to_std().unwrap_or_default();
             // A killed renew may have got no further than the note of a stop.
-            if running.stopped.is_some() || timeout.is_some_and(|limit| lasted >= limit) {
+            let is_noted = job.running.as_ref().is_some_and(|it| it.stopped.is_some());
+            if is_noted || is_overdue(job, self.record, self.now()) {
                 self.stop(index, "at its `timeout`")?;
             }
         }
@@ -107,9 +105,12 @@ impl<'a> Tending<'a> {
     pub(super) fn start(&mut self, index: usize) -> Result<Option<Obstacle>, Problem> {
         let key = self.jobs.all[index].key.clone();
         let Some(released) = self.record.service(&key) else { return Ok(None) };
-        if let Some(obstacle) = obstacles::find(self, &key, released)? {
+        let Tending { clients, service, ref state, record, ref jobs, .. } = *self;
+        let situation = Situation { clients, service, state, record, jobs };
+        if let Some(obstacle) = obstacles::find(&situation, &key, released)? {
             return Ok(Some(obstacle));
         }
+        self.know_secrets(&key);
         log::info!("{}: the job {} starts", self.service.name, key.service);
         let (began, complaint) = (self.now(), self.containers().start(&key, released)?);
         // What compose has done is read from the engine, since its exit code is not reliable.
@@ -138,11 +139,11 @@ impl<'a> Tending<'a> {
         let now = self.now();
         self.jobs.follow(self.record, now);
         for index in 0..self.jobs.all.len() {
-            // If the engine does not answer, the alarm goes without its details.
             let job = &self.jobs.all[index];
             let alarm =
                 job.alarm_at(now).filter(|_| job.alarm.is_some() || !self.is_catching_up(job));
             let is_new = alarm.is_some() && job.alarm.is_none();
+            // If the engine does not answer, the alarm goes without its details.
             let found = is_new.then(|| self.container_of(&job.key).ok()?).flatten();
             let output = found.and_then(|(container, _)| self.output_of(&container));
             let job = &mut self.jobs.all[index];
@@ -185,23 +186,8 @@ impl<'a> Tending<'a> {
         if job.running.is_none() {
             job.begin(container.id.as_str(), seen.started_at.unwrap_or(now));
         }
-        let Some(running) = job.running.clone().filter(|_| !seen.has_process()) else {
-            return Ok(());
-        };
-        let failure = match (running.stopped, seen.exit_code) {
-            (Some(why), _) => Some(format!("was stopped {why}")),
-            (None, 0) => None,
-            (None, _) if seen.oom_killed => Some("ran out of memory".to_owned()),
-            (None, code) => Some(format!("has failed with exit code {code}")),
-        };
-        let run = JobRun {
-            container: running.container,
-            began: running.since,
-            ended: seen.finished_at.unwrap_or(now),
-            exit_code: Some(seen.exit_code),
-            output: failure.as_ref().and_then(|_| self.output_of(&container)),
-            failure,
-        };
+        let Some(mut run) = ended_run(job, self.record, &seen) else { return Ok(()) };
+        run.output = run.failure.as_ref().and_then(|_| self.output_of(&container));
         self.end(index, run)?;
         self.containers().remove(&container)
     }
@@ -249,10 +235,17 @@ impl<'a> Tending<'a> {
 
     /// The last output of a container, if it can be read.
     fn output_of(&self, container: &Container) -> Option<ContainerEvidence> {
+        self.know_secrets(&container.key());
         let log = log_tail(self.clients.engine().ok()?, &container.id, LINES_MAX).ok()??;
         // Its container has the image by id.
         let image = self.record.service(&container.key()).map(|it| secrets::hide(&it.image));
         Some(ContainerEvidence { image, ..evidence(container, &log) })
+    }
+
+    /// Registers the secrets that a job or compose may print.
+    fn know_secrets(&self, key: &ServiceKey) {
+        secrets::know(of_cache(self.config, self.service));
+        self.record.service(key).inspect(|job| secrets::know(of_released(self.config, job)));
     }
 
     fn containers(&self) -> JobContainers<'_> {

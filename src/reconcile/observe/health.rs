@@ -12,6 +12,7 @@ pub mod waived_checks;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::jobs::unjudged_runs;
 use super::stops::Stops;
 use examination::{Depth, as_listed, examine};
 use renew_base::maps::IntoMap;
@@ -23,6 +24,7 @@ use renew_core::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use renew_core::config::Config;
 use renew_core::decide::answers::Health;
 use renew_core::decide::plan::{Desired, ServiceKey};
+use renew_core::state::jobs::Jobs;
 use renew_core::state::{Record, StateDir};
 use renew_stacks::model::Model;
 use renew_stacks::model::views::VolumeView;
@@ -55,6 +57,9 @@ pub fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight
             let made = volumes.as_ref().map_err(Problem::clone)?.get(volume);
             let keys = made.map(|made| differences(declared, made)).filter(|it| !it.is_empty());
             service.volumes.extend(keys.map(|keys| (volume.to_owned(), keys)));
+        }
+        if let Some(Ok(Some(jobs))) = record.jobs().next().map(|_| Jobs::of(&state, &name)) {
+            service.ended_jobs = unjudged_runs(clients, &jobs, &record)?;
         }
         sight.insert(name, service);
     }

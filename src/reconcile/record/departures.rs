@@ -15,10 +15,14 @@ pub fn carry_over_leaving(record: &mut Record, old: &Record, deployment: &Deploy
             deployment.carry_over_attempt(record, old, &key);
         }
         let is_only_reported = action.step == Step::Nothing && action.reason == Reason::Orphan;
+        // A job has no container, and stays until its removal is carried out.
+        let is_there = deployment.observation.containers_of(&key).next().is_some()
+            || old.service(&key).is_some_and(ServiceRecord::is_job)
+                && !deployment.tried.iter().any(|it| it.belongs_to(&key));
         if !is_only_reported
             && !deployment.observation.has_stopped(action)
             && deployment.desired.service(&key).is_none()
-            && deployment.observation.containers_of(&key).next().is_some()
+            && is_there
             && let Some(past) = old.service(&key)
             && let Some(now) = record.projects.get_mut(&key.project)
         {

@@ -244,7 +244,8 @@ impl Plan {
         // Those that are declared or are to be removed. A container that is neither is left alone,
         // and so is a job.
         let own = self.actions.iter().filter(|it| {
-            it.step == Step::Remove || desired.service(&it.key()).is_some_and(|it| !it.is_job())
+            it.step == Step::Remove && it.gist != Gist::Job
+                || desired.service(&it.key()).is_some_and(|it| !it.is_job())
         });
         let (engine, keys) = (scope.cx.clients.engine()?, own.map(Action::key).collect());
         Ok(Members { engine, keys, stacks, desired, observation: &self.observation })

@@ -28,6 +28,7 @@ pub mod files;
 mod folders;
 pub mod images;
 pub mod inherited;
+mod jobs;
 mod listed_ids;
 mod needed;
 pub mod networks;
@@ -202,6 +203,7 @@ impl Target {
             target.wait_as_a_whole(scope, record, &Why::Download);
         }
         target.read_desired(scope);
+        jobs::keep_listed(&target.desired, record, &mut target.found_waits);
         target.exempt_unfinished(scope, record)?;
         upgrade_record(cx.git, scope.service, &target.stacks, &target.desired, record)?;
         // An inner run (a rollback, or healing during a build) leaves this to the run that began

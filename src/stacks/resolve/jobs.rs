@@ -13,7 +13,7 @@ use crate::model::{Model, edit, parse};
 use renew_base::problem::Problem;
 use renew_base::sys::env::hostname;
 use renew_clients::docker::compose::{Compose, Scope};
-use renew_core::config::stack_settings::{JOBS, jobs_on};
+use renew_core::config::stack_settings::{JOBS, jobs_on, listed_jobs};
 use renew_core::state::Resolved;
 
 /// Runs `docker compose config`, and returns the model with its jobs, and compose's warnings.
@@ -47,6 +47,15 @@ pub(super) fn config(
         edit::add_job(&mut model, Model::new(&with_jobs), name);
     }
     Ok((format!("{model:#}").into_bytes(), format!("{warnings}\n{more_warnings}")))
+}
+
+/// Adds the jobs of all hosts to a `model`, from one that has the compose services of every profile.
+pub fn add_listed(model: &mut Value, with_all: Model<'_>) {
+    for name in listed_jobs(with_all.settings()) {
+        if with_all.service(name).is_some() && Model::new(model).service(name).is_none() {
+            edit::add_job(model, with_all, name);
+        }
+    }
 }
 
 /// Returns true if a cached model has the jobs that this host is to run, and no others.

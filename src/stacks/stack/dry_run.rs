@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use super::settings::{Declaration, DeclaredSettings};
 use crate::model::Model;
 use crate::model::providers::refuse_providers;
+use crate::resolve::jobs;
 use crate::resolve::settings_places;
 use crate::resolve::spec::scope_in_tree;
 use claims::Claims;
@@ -160,6 +161,7 @@ impl<'a> DryRun<'a> {
                 (Ok(_), Err(it)) if it.fault != Fault::SameName => {
                     self.found.add(*it.finding, it.doubt)
                 }
+                (Ok(model), Ok(with_all)) => jobs::add_listed(model, Model::new(&with_all)),
                 _ => {}
             }
         }

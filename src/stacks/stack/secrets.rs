@@ -10,14 +10,15 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::Stack;
-use crate::model::variables;
+use crate::model::storage::decrypted;
 use crate::model::views::FileView;
+use crate::model::{Model, variables};
 use crate::resolve::secrets::of_env_file;
 use crate::resolve::spec::StackSpec;
 use renew_base::secrets::Secrets;
 use renew_base::sys::disk::fs::text_or_empty;
 use renew_core::config::{Config, Service};
-use renew_core::state::StateDir;
+use renew_core::state::{ServiceRecord, StateDir};
 
 /// Size limit for an env file or a secret, far above any realistic size.
 const BYTES_MAX: u64 = 1 << 20;
@@ -64,16 +65,45 @@ pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
     // The values of the variables from which top-level secrets and configs take their content.
     variables::hidden(model).for_each(|value| secrets.add(&value));
     secrets.join(of_env_file(&read(&stack.folder(read_root).join(".env"))));
+    let is_decrypted = |file: &Path| stack.resolved.plain_places.values().any(|it| it == file);
+    add_files(stack.model(), &is_decrypted, top, read_root, &mut secrets);
+    for place in stack.resolved.plain_places.values() {
+        add_decrypted(place, &mut secrets);
+    }
+    // Add the secrets that were noted while the stack was resolved. Its `places` are host paths and
+    // names of networks and volumes, which are *spared*: messages show them whole.
+    stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
+    stack.resolved.places.iter().for_each(|place| secrets.spare_place(place));
+    spare_names(stack, top, &mut secrets);
+    secrets
+}
+
+/// Collects the secrets in the files that a `released` compose service is given. Git may no longer
+/// name them.
+pub fn of_released(config: &Config, released: &ServiceRecord) -> Secrets {
+    let plain = Vec::from_iter(
+        decrypted::of_definition(&released.definition).into_values().map(PathBuf::from),
+    );
+    let (top, mut secrets) = (&config.repo.dir, Secrets::default());
+    let is_decrypted = |file: &Path| plain.iter().any(|it| it == file);
+    add_files(Model::new(&released.definition), &is_decrypted, top, top, &mut secrets);
+    plain.iter().for_each(|file| add_decrypted(file, &mut secrets));
+    secrets
+}
+
+/// Adds the contents of the top-level secrets and configs of a `model`.
+fn add_files(
+    model: Model<'_>,
+    is_decrypted: &dyn Fn(&Path) -> bool,
+    top: &Path,
+    read_root: &Path,
+    secrets: &mut Secrets,
+) {
     for (section, is_secret) in [("secrets", true), ("configs", false)] {
-        for (_, entry) in stack.model().section(section) {
+        for (_, entry) in model.section(section) {
             let file = FileView(entry).given_path().map(PathBuf::from);
             let text = match file.as_ref().map(|file| (file, file.strip_prefix(top))) {
-                // `resolved.plain_places` has the places of the files that renew has decrypted.
-                Some((opened, _))
-                    if stack.resolved.plain_places.values().any(|it| it == opened) =>
-                {
-                    read(opened)
-                }
+                Some((opened, _)) if is_decrypted(opened) => read(opened),
                 // The file of a secret inside the working tree.
                 Some((_, Ok(inside))) if is_secret => read(&read_root.join(inside)),
                 // Any file outside the working tree.
@@ -84,20 +114,11 @@ pub fn of_stack(stack: &Stack, top: &Path, read_root: &Path) -> Secrets {
             for text in [text.as_str(), entry["content"].as_str().unwrap_or_default()] {
                 match is_secret {
                     true => text.lines().chain([text]).for_each(|line| secrets.add(line)),
-                    false => add_config(text, &mut secrets),
+                    false => add_config(text, secrets),
                 }
             }
         }
     }
-    for place in stack.resolved.plain_places.values() {
-        add_decrypted(place, &mut secrets);
-    }
-    // Add the secrets that were noted while the stack was resolved. Its `places` are host paths and
-    // names of networks and volumes, which are *spared*: messages show them whole.
-    stack.resolved.secrets.iter().for_each(|value| secrets.add(value));
-    stack.resolved.places.iter().for_each(|place| secrets.spare_place(place));
-    spare_names(stack, top, &mut secrets);
-    secrets
 }
 
 /// Adds the values of a config in any format. Its keys, such as `file:`, are no secrets, and hiding

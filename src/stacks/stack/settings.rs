@@ -201,8 +201,13 @@ impl DeclaredSettings {
         self.check_files(stack, &block);
         self.check_exclusions(stack, &block);
         for name in listed_jobs(&block.settings) {
-            let mistake =
-                stack.names.and_then(|names| jobs::mistake(Model::new(stack.model), names, name));
+            let mistake = stack.names.and_then(|names| match names.contains(name) {
+                true => jobs::mistake(Model::new(stack.model), name),
+                false => Some(ValueError::new(
+                    "is not a compose service of this stack",
+                    hint_for_name(name, names),
+                )),
+            });
             self.errors
                 .extend(mistake.map(|it| stack.finding(&format!("{KEY}.{JOBS}.{name}"), it)));
         }

@@ -83,7 +83,7 @@ const CASES: &[Case] = &[
     (|it| { it.daemon(); it.leaves_down(json!("docker-volume-backup")) }, &[]),
     (|it| { it.daemon(); it.leaves_down(json!("docker-volume-backup")); it.shop().history.last = None },
         &[(BackupOverdue, Urgent)]),
-    (|it| it.shop().jobs = vec![jobs::Job::new(ServiceKey::new("shop", "dump"), "@daily", DateTime::UNIX_EPOCH)],
+    (|it| it.shop().jobs = vec![jobs::Job::new(ServiceKey::new("shop", "dump"), "@daily", DateTime::UNIX_EPOCH - TimeDelta::days(3))],
         &[(Job, Urgent)]),
     (|it| it.shop().answers.left_networks = ["lan".to_owned()].into(), &[(Leftover, Warning)]),
     (|it| it.sees(Health::Down, IncidentKind::Gone), &[(Down, Urgent), (BadHealth, Shown)]),

@@ -6,7 +6,6 @@ use super::markup::{
     Aside, anchor, commit, escape, in_the_past, link, term, with_code, with_commands,
 };
 use super::tone::badges;
-use crate::status::jobs::JobPart;
 use crate::status::time::{ago, ahead, minute, took};
 use crate::status::{HostStatus, ServiceStatus};
 use renew_base::text::sanitize::short_id;
@@ -38,7 +37,7 @@ pub(super) fn list(
         html += &term("What to do", [with_commands(aside.config, &undone.resolution)]);
     }
     html += &quotes(&stored.history.output);
-    let jobs = JobPart::all(stored);
+    let jobs = stored.job_parts();
     html += &term("Jobs", jobs.iter().map(|job| aside.html(&job.describe(now))));
     html += &quotes(&Vec::from_iter(jobs.iter().filter_map(|job| job.output.cloned())));
     if let Some(pause) = &stored.paused {

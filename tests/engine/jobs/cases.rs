@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::shop::{Shop, stack};
 use crate::change::asking::{closed_window, configure, events};
 use crate::secrets::sealed::Tool;
+use crate::support::http::ask;
 use crate::support::{text, wait_for};
 
 fn with(change: impl FnOnce(&mut Value)) -> Value {
@@ -89,13 +90,22 @@ fn only_a_timeout_or_a_rollback_stops_a_long_run() {
     );
 
     shop.start_long_run();
+    age();
+    shop.release();
+    shop.sync(0);
+    assert!(text(&shop.job(), "/failure").ends_with("has exceeded its `timeout`"));
+
+    sandbox.write("out/gate", "");
+    let by_hand = sandbox.start_renew(["job", "app", "dump"]);
+    wait_for("a run", 120, || shop.runs().get(3).cloned());
     sandbox.renew(["rollback", "app"]).expect(0);
+    by_hand.finish().expect(1).logs(&["was stopped for a rollback"]);
     assert!(
         text(&shop.job(), "/failure").ends_with("was stopped for a rollback"),
         "{}",
         shop.job()
     );
-    assert_eq!(shop.lines("ends"), ["done", "stopped", "stopped"]);
+    assert_eq!(shop.lines("ends"), ["done", "stopped", "done", "stopped"]);
     shop.release();
     assert_eq!(shop.run(), "web:1 1 a");
 }
@@ -121,7 +131,17 @@ fn a_version_that_waits_does_not_run_and_neither_does_a_removal() {
     shop.sync(0);
     assert_eq!(shop.run(), "web:2 1 b");
 
+    shop.push(&with(|it| {
+        *it = stack(2);
+        it["x-renew"] = json!({});
+    }));
+    shop.sync(0);
+    assert_eq!(shop.run(), "web:2 1 b", "its removal waits for approval");
+
     configure(sandbox, json!({}));
+    let misspelt = format!("{:#}", stack(2)).replace("x-renew", "x-renev");
+    sandbox.commit(&[("compose.yaml", &misspelt)], "A slip");
+    shop.sync(0);
     shop.start_long_run();
     let mut elsewhere = stack(2);
     elsewhere["x-renew"]["jobs"]["dump"]["hosts"] = json!(["no-such-host"]);
@@ -129,7 +149,7 @@ fn a_version_that_waits_does_not_run_and_neither_does_a_removal() {
     shop.sync(0);
     assert!(shop.job()["running_since"].is_string());
     shop.release();
-    shop.sync(0);
+    sandbox.plan_then_sync(0).assert_actions("dump remove orphan\n web none settled");
     assert!(shop.job().is_null() && shop.state().is_empty());
     assert!(!sandbox.state().join("jobs").exists());
     sandbox.settled();
@@ -167,6 +187,14 @@ fn a_mistake_is_refused_with_its_remedy() {
         (jobs(json!({ "dunp": { "schedule": "@daily" } })), "dump"),
         (jobs(json!({ "dump": { "schedule": "0 25 * * *" } })), "x-renew.jobs.dump.schedule"),
         (jobs(json!({ "dump": null })), "is required"),
+        (
+            with(|it| {
+                it["services"]["upload"] = it["services"]["dump"].clone();
+                it["services"]["upload"]["depends_on"] = json!(["dump"]);
+                it["x-renew"]["jobs"]["upload"] = json!({ "schedule": "@daily" });
+            }),
+            "let one job do both",
+        ),
     ] {
         shop.push(&wrong);
         shop.sync(1).logs(&[advice]);
@@ -261,8 +289,36 @@ fn a_stack_may_have_nothing_but_a_job_and_cron_mails_its_failure_once() {
     shop.sandbox.write("out/code", "9");
     shop.start_long_run();
     shop.release();
+    assert!(text(&shop.job(), "/failure").ends_with("exit code 9"), "before any sync has seen it");
     assert!(shop.sync(0).to_string().contains("the job dump has failed with exit code 9"));
     let again = shop.sync(0);
     assert_eq!(again.stdout + &again.stderr, "");
-    shop.sandbox.settled();
+}
+
+#[test]
+fn the_file_of_a_secret_is_hidden_in_the_output_the_notice_and_the_page() {
+    const KEY: &str = "Zq8vK2mXp91LwT4rB7";
+    let Some(shop) = Shop::open(json!({})) else { return };
+    let sandbox = &shop.sandbox;
+    sandbox.renew(["job", "app", "dump"]).expect(1).logs(&["a sync has to deploy it first"]);
+    sandbox.write("key", KEY);
+    shop.push(&with(|it| {
+        it["secrets"] = json!({ "key": { "file": "../key" } });
+        it["services"]["dump"]["secrets"] = json!(["key"]);
+        it["services"]["dump"]["command"] =
+            json!(["sh", "-c", "echo '<b>' $$(cat /run/secrets/key); exit 1"]);
+    }));
+    shop.sync(0);
+    // The release has the secret, although git no longer does.
+    configure(sandbox, json!({ "windows": [closed_window()] }));
+    shop.push(&stack(1));
+    shop.sync(0);
+    sandbox.renew(["job", "app", "dump"]).expect(1).shows(&["<b> ***"]);
+    assert_eq!(events(sandbox, "failed")[0]["output"]["output"], json!(["<b> ***"]));
+    let (_daemon, address) = sandbox.start_listening();
+    let page = ask(address, "GET /", "", "").body;
+    assert!(
+        page.contains("&lt;b&gt; ***") && page.contains("no success yet") && !page.contains(KEY),
+        "{page}"
+    );
 }

@@ -68,7 +68,7 @@ fn a_change_waits_for_a_job_unless_it_is_urgent() {
     shop.push(&stack(4));
     sandbox.renew(["sync", "--now"]).expect(0);
     assert_eq!((shop.web(), shop.state()), ("web:4".to_owned(), String::new()));
-    assert!(text(&shop.job(), "/failure").ends_with("was stopped for `renew sync --now`"));
+    assert!(text(&shop.job(), "/failure").ends_with("was stopped for a sync with `--now`"));
     assert_eq!(shop.runs().len(), 2, "it is not repeated");
 }
 
@@ -94,6 +94,7 @@ fn a_job_outlives_the_daemon_and_needs_no_forge() {
     shop.push(&often);
     sandbox.write("out/gate", "");
     let daemon = sandbox.start_renew(["run"]);
+    daemon.wait_for_log("the job dump starts");
     wait_for("a run", 120, || shop.runs().pop());
     daemon.kill_alone();
     sandbox.remote_down();

@@ -36,15 +36,11 @@ pub fn jobs_on(settings: &Json, host: &str) -> BTreeSet<String> {
 #[derive(Clone, Copy)]
 pub struct JobTiming<'j>(pub &'j Json);
 
-impl<'j> JobTiming<'j> {
+impl JobTiming<'_> {
     /// Copies the timing of the job `name` out of the `settings` of its stack.
     pub fn copy(settings: &Json, name: &str) -> Json {
         let entry = &settings[JOBS][name];
         json!({ "schedule": entry["schedule"], "timeout": entry["timeout"] })
-    }
-
-    pub fn schedule(self) -> &'j str {
-        self.0["schedule"].as_str().unwrap_or_default()
     }
 
     pub fn timeout(self) -> Option<Duration> {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::action::{Action, ImagePair, Reason, Step};
 use super::dependents::follow;
 use super::gist::Gist;
+use super::job;
 use super::judge::action_for;
 use super::key::ServiceKey;
 use super::mounts::MountSource;
@@ -17,8 +18,13 @@ use crate::decide::next_command::start_advice;
 /// The actions that would be taken if nothing were refused.
 pub fn wanted(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
     let mut actions = follow(own_actions(desired, memory, observed), desired, observed);
-    actions.extend(orphans(desired, observed));
+    actions.extend(departures(desired, memory, observed));
     actions
+}
+
+/// The actions of what git no longer declares.
+pub fn departures(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
+    [orphans(desired, observed), job::removals(desired, memory)].concat()
 }
 
 /// The action of each compose service, without regard to the others.
@@ -38,7 +44,7 @@ pub fn own_actions(desired: &Desired, memory: &Memory, observed: &Observed) -> V
 }
 
 /// Actions for the containers of our projects whose compose service is not among the known ones.
-pub fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
+fn orphans(desired: &Desired, observed: &Observed) -> Vec<Action> {
     let mut seen = BTreeSet::new();
     let mut actions = Vec::new();
     for container in &observed.containers {

@@ -4,12 +4,14 @@
 //! which its next run is made. It is an action all the same, so that it passes the checks, waits for
 //! windows and approvals, has its image pulled or built, and goes back with a failed change.
 
-use super::action::{Reason, Step};
+use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::Decision;
 use super::gist::Gist;
+use super::key::ServiceKey;
 use super::policy::Lifetime;
 use super::types::{
-    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Registry, ServiceMemory,
+    ContainerFact, ContainerState, Definition, Desired, DesiredService, ImageFact, Memory,
+    Registry, ServiceMemory,
 };
 
 /// Finds the drift of some containers.
@@ -50,6 +52,29 @@ pub(super) fn decide(
         }
     };
     Decision { containers: Vec::new(), ..decision }.of_kind(Gist::Job)
+}
+
+/// Removes the jobs of the release that their stacks no longer have on this host.
+pub(super) fn removals(desired: &Desired, memory: &Memory) -> Vec<Action> {
+    let mut actions = Vec::new();
+    for (project, past) in
+        memory.projects.iter().filter(|(it, _)| desired.known_services.contains_key(*it))
+    {
+        let jobs = past.services.iter().filter(|(_, it)| it.is_job);
+        let keys = jobs.map(|(name, _)| ServiceKey::new(project, name));
+        actions.extend(keys.filter(|key| desired.service(key).is_none()).map(|key| Action {
+            project: key.project,
+            compose_service: key.service,
+            step: Step::Remove,
+            pull: false,
+            reason: Reason::Orphan,
+            detail: "no longer a job of this host".to_owned(),
+            gist: Gist::Job,
+            image: ImagePair::default(),
+            containers: Vec::new(),
+        }));
+    }
+    actions
 }
 
 /// The container that the released version would have left.

@@ -63,7 +63,7 @@ use dependents::follow;
 /// Plans one action for every compose service and every orphan, ordered by stack, then by name.
 pub fn plan(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<Action> {
     let mut judged = draft::own_actions(desired, memory, observed);
-    let orphans = draft::orphans(desired, observed);
+    let orphans = draft::departures(desired, memory, observed);
     let mut rounds = 0..judged.len();
     loop {
         let mut drafted = follow(judged.clone(), desired, observed);

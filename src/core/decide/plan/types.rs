@@ -228,6 +228,8 @@ pub struct ProjectMemory {
 /// The recorded state of one compose service.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceMemory {
+    /// True if it runs on a schedule.
+    pub is_job: bool,
     /// As [`DesiredService::image`].
     pub image: String,
     /// The id of its image; empty if that is not known.

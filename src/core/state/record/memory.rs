@@ -32,6 +32,7 @@ fn project(record: &ProjectRecord) -> ProjectMemory {
 
 fn service(record: &ServiceRecord) -> ServiceMemory {
     ServiceMemory {
+        is_job: record.is_job(),
         image: record.image.clone(),
         image_id: record.image_id.clone(),
         definition: record.compared_sha256().to_owned(),

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use super::preflight;
 use crate::jobs::Tending;
+use crate::observe::jobs::unjudged_runs;
 use crate::run::comparison::Comparison;
 use crate::run::plan::Plan;
 use crate::run::scope::{RunKind, RunScope};
 use renew_base::problem::{Cause, Problem, Trouble};
-use renew_clients::docker::engine::ContainerId;
 use renew_clients::wait::{LockWait, Resumable};
 use renew_core::decide::effective_version::{Waiter, Why};
 use renew_core::decide::plan::{Action, ServiceKey, Step};
@@ -45,7 +45,7 @@ pub fn take_turns(
     }
     let waits = hurry(scope, plan, record).is_none();
     let in_the_way = match scope.jobs_lock {
-        None => still_running(scope, &stored)?.filter(|_| is_ready && waits),
+        None => still_running(scope, &stored, record)?.filter(|_| is_ready && waits),
         Some(held) => {
             let lock = held.take().map_or_else(|| take_lock(scope, wait), Ok)?;
             let mut tending = tending(scope, record, &lock)?;
@@ -84,17 +84,16 @@ fn tending<'a>(
 }
 
 /// The name of a job whose container has not ended. This is for a preview, which judges no run.
-fn still_running(scope: RunScope<'_>, jobs: &Jobs) -> Result<Option<String>, Problem> {
-    for job in &jobs.all {
-        if let Some(running) = &job.running
-            && let Some(seen) =
-                scope.cx.clients.engine()?.inspect(&ContainerId(running.container.clone()))?
-            && seen.has_process()
-        {
-            return Ok(Some(job.key.service.clone()));
-        }
-    }
-    Ok(None)
+fn still_running(
+    scope: RunScope<'_>,
+    jobs: &Jobs,
+    record: &Record,
+) -> Result<Option<String>, Problem> {
+    let ended = unjudged_runs(scope.cx.clients, jobs, record)?;
+    let mut running = jobs.all.iter().filter(|job| job.running.is_some());
+    Ok(running
+        .find(|job| ended.iter().all(|(key, _)| *key != job.key))
+        .map(|it| it.key.service.clone()))
 }
 
 /// Stops the jobs that run, for a change that does not wait and has passed its checks.
@@ -171,7 +170,7 @@ fn hurry(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Option<&'static s
     if record.awaits_way_back() || plan.actions.iter().any(|it| goes_back(plan, it)) {
         return Some("for a rollback");
     }
-    scope.cx.clients.urgency.ignores_windows.then_some("for `renew sync --now`")
+    scope.cx.clients.urgency.ignores_windows.then_some("for a sync with `--now`")
 }
 
 /// Keeps a job from the new image of another compose service, while that one does not get it. The job

@@ -326,7 +326,7 @@ fn number_release(
 /// nothing, as after `docker compose up` by hand. That takes a new release number, because the
 /// content behind a number never changes.
 fn has_adopted_other_version(old: &Record, new: &Record) -> bool {
-    // A job leaves without an action, since it has no container to remove.
+    // The jobs of a stack that the service no longer has leave without an action.
     old.jobs().any(|(key, _)| new.service(&key).is_none())
         || new.services().any(|(key, now)| {
             old.service(&key).is_some_and(|recorded| {

@@ -1,20 +1,10 @@
 //! Checks that an entry of `x-renew.jobs` names a compose service which can be a job. Pure.
 
-use std::collections::BTreeSet;
-
 use crate::model::Model;
 use renew_core::config::value::ValueError;
 
-/// What is wrong with the job `name`, in a stack whose profiles together have these `names`.
-pub(super) fn mistake(
-    model: Model<'_>,
-    names: &BTreeSet<String>,
-    name: &str,
-) -> Option<ValueError> {
-    if !names.contains(name) {
-        let hint = super::hint_for_name(name, names);
-        return Some(ValueError::new("is not a compose service of this stack", hint));
-    }
+/// What keeps the compose service `name` from being a job.
+pub(super) fn mistake(model: Model<'_>, name: &str) -> Option<ValueError> {
     let service = model.service(name)?;
     if service.is_job() {
         let is_off = |other: &str| model.service(other).is_none_or(|it| it.is_job());
@@ -24,7 +14,10 @@ pub(super) fn mistake(
             format!(
                 "depends on {other}, whose profile is off, and a job starts no other container"
             ),
-            format!("take {other} out of its `depends_on`, or out of its profile"),
+            match model.service(other) {
+                Some(_) => "let one job do both steps, or give each its own time".to_owned(),
+                None => format!("take {other} out of its `depends_on`, or out of its profile"),
+            },
         ));
     }
     Some(match service.0["profiles"].is_null() {
