@@ -139,8 +139,10 @@ fn a_version_that_waits_does_not_run_and_neither_does_a_removal() {
     assert_eq!(shop.run(), "web:2 1 b", "its removal waits for approval");
 
     configure(sandbox, json!({}));
-    let misspelt = format!("{:#}", stack(2)).replace("x-renew", "x-renev");
-    sandbox.commit(&[("compose.yaml", &misspelt)], "A slip");
+    let mut misplaced = stack(2);
+    misplaced["x-jobs"] =
+        json!({ "x-renew": misplaced.as_object_mut().and_then(|it| it.remove("x-renew")) });
+    shop.push(&misplaced);
     shop.sync(0);
     shop.start_long_run();
     let mut elsewhere = stack(2);

@@ -92,4 +92,5 @@ fn a_dump_that_was_taken_between_updates_can_be_restored() {
     assert_eq!(sql("select count(*) from pg_tables where tablename = $$newer$$"), "0\n");
     await_dump();
     daemon.terminate();
+    daemon.finish().expect(0);
 }

@@ -92,9 +92,9 @@ fn a_job_outlives_the_daemon_and_needs_no_forge() {
     let mut often = stack(1);
     often["x-renew"]["jobs"]["dump"]["schedule"] = json!("@every 2s");
     shop.push(&often);
+    sandbox.amend_config(|config| config["run_on_start"] = json!(true));
     sandbox.write("out/gate", "");
     let daemon = sandbox.start_renew(["run"]);
-    daemon.wait_for_log("the job dump starts");
     wait_for("a run", 120, || shop.runs().pop());
     daemon.kill_alone();
     sandbox.remote_down();
