@@ -2,7 +2,8 @@
 
 use super::action::{Reason, Step};
 use super::gist::Gist;
-use super::types::{ImageFact, ServiceMemory};
+use super::memory::ServiceMemory;
+use super::types::ImageFact;
 
 /// The fields of an action that a check determines.
 pub(super) struct Decision {

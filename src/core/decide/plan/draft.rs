@@ -8,10 +8,11 @@ use super::gist::Gist;
 use super::job;
 use super::judge::action_for;
 use super::key::ServiceKey;
+use super::memory::Memory;
 use super::mounts::MountSource;
 use super::policy::{Orphans, Tenure};
 use super::stop_tool::StopTool;
-use super::types::{ContainerFact, Desired, Memory, Observed, Renamed};
+use super::types::{ContainerFact, Desired, Observed, Renamed};
 use crate::decide::next_command::NextCommand;
 use crate::decide::next_command::start_advice;
 

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use super::action::{Reason, Step};
 use super::decision::{Decision, recreate};
+use super::memory::ServiceMemory;
 use super::policy::{FilesAction, Lifetime};
-use super::types::{ContainerFact, ContainerState, DesiredService, ImageFact, ServiceMemory};
+use super::types::{ContainerFact, ContainerState, DesiredService, ImageFact};
 
 /// Decides on changed mounted files; `None` if they call for no action.
 pub fn drift(

@@ -16,7 +16,8 @@ use super::action::{Action, Reason, Step};
 use super::draft::wanted;
 use super::gist::Gist;
 use super::judge::action_for;
-use super::types::{Desired, Memory, Observed};
+use super::memory::Memory;
+use super::types::{Desired, Observed};
 use super::waits::at_rest;
 use crate::decide::next_command::NextCommand;
 

@@ -8,10 +8,10 @@ use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::Decision;
 use super::gist::Gist;
 use super::key::ServiceKey;
+use super::memory::{Memory, ServiceMemory};
 use super::policy::Lifetime;
 use super::types::{
-    ContainerFact, ContainerState, Definition, Desired, DesiredService, ImageFact, Memory,
-    Registry, ServiceMemory,
+    ContainerFact, ContainerState, Definition, Desired, DesiredService, ImageFact, Registry,
 };
 
 /// Finds the drift of some containers.

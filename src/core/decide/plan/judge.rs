@@ -7,10 +7,10 @@ use super::action::{Action, ImagePair, Reason, Step};
 use super::decision::{Decision, recreate};
 use super::gist::Gist;
 use super::key::ServiceKey;
+use super::memory::{Memory, ServiceMemory};
 use super::policy::{EnvRestart, Fetch, Heal};
 use super::types::{
-    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Memory, Observed,
-    Registry, ServiceMemory,
+    ContainerFact, ContainerState, Definition, DesiredService, ImageFact, Observed, Registry,
 };
 use super::{build, files, job, limits};
 

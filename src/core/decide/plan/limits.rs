@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 
 use super::action::{Action, Reason, Step};
 use super::gist::Gist;
+use super::memory::ServiceMemory;
 use super::policy::{Changes, Heal, Lifetime};
 use super::stop_tool::StopTool;
-use super::types::{
-    ContainerFact, ContainerState, Desired, DesiredService, ImageFact, Registry, ServiceMemory,
-};
+use super::types::{ContainerFact, ContainerState, Desired, DesiredService, ImageFact, Registry};
 
 /// Cancels an action that would bring up containers which `heal` leaves down. An interrupted change
 /// of renew (`begun`) is resumed regardless of `heal`.

@@ -15,6 +15,7 @@ mod kept;
 mod key;
 mod leaving;
 mod limits;
+mod memory;
 mod mounts;
 mod policy;
 mod resource;
@@ -40,6 +41,7 @@ pub use guard::{is_mismatch_of, moves_mount_of, once_used, refuse_for, topology_
 pub use key::ServiceKey;
 pub use leaving::Leaving;
 pub use limits::blocked;
+pub use memory::{Memory, ProjectMemory, ServiceMemory};
 pub use mounts::{Mount, MountSource, Mounts};
 pub use policy::{
     Builder, Changes, EnvRestart, Fetch, FilesAction, Heal, Lifetime, Orphans, Policy, RecreateOn,
@@ -51,8 +53,7 @@ pub use stop_tool::StopTool;
 pub use ties::{Sequence, Ties, is_name_of, needs, stack_order, ties};
 pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
-    DesiredStack, EncryptedSecret, ImageFact, KeptImage, KeptUntil, Memory, Observed,
-    ProjectMemory, Registry, Renamed, ServiceMemory,
+    DesiredStack, EncryptedSecret, ImageFact, KeptImage, KeptUntil, Observed, Registry, Renamed,
 };
 pub use unmounted::UnmountedData;
 pub use unmounted::{Database, DatabaseFormat};

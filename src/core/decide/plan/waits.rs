@@ -5,9 +5,10 @@ use super::action::{Action, Reason, Step};
 use super::gist::BACK;
 use super::gist::Gist;
 use super::key::ServiceKey;
+use super::memory::Memory;
 use super::mounts::MountSource;
 use super::policy::FilesAction;
-use super::types::{Desired, DesiredService, Memory, Observed};
+use super::types::{Desired, DesiredService, Observed};
 use crate::decide::effective_version::{WaitList, Why};
 use crate::decide::next_command::NextCommand;
 

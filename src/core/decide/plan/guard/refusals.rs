@@ -8,9 +8,10 @@ use super::renamed::renamed_project;
 use super::unmounted::unmounted_databases;
 use crate::decide::plan::Resource;
 use crate::decide::plan::key::ServiceKey;
+use crate::decide::plan::memory::Memory;
 use crate::decide::plan::mounts::{Mount, MountSource, moved, moved_volumes};
 use crate::decide::plan::types::{
-    ContainerState, Definition, Desired, DesiredStack, EncryptedSecret, Memory, Observed,
+    ContainerState, Definition, Desired, DesiredStack, EncryptedSecret, Observed,
 };
 
 /// All refusals in the stacks, including accepted ones and those that no planned action causes.

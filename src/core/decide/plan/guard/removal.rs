@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::refusal::{Refusal, RefusalKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::leaving::Leaving;
-use crate::decide::plan::types::{DesiredStack, Memory, Observed};
+use crate::decide::plan::memory::Memory;
+use crate::decide::plan::types::{DesiredStack, Observed};
 
 /// The refusals of a removal. Each covers a whole project, so that none goes in part.
 pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Refusal> {

@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use super::refusal::{MOVE_DATA, Refusal, RefusalKind};
 use crate::decide::plan::action::{Action, Step};
 use crate::decide::plan::key::ServiceKey;
+use crate::decide::plan::memory::Memory;
 use crate::decide::plan::mounts::{Mount, MountSource, Mounts, moved};
-use crate::decide::plan::types::{Desired, Memory, Observed, Renamed};
+use crate::decide::plan::types::{Desired, Observed, Renamed};
 
 /// The refusals of a rename: one for all new containers, and one for each compose service that would
 /// be removed, describing its data. Empty once the old project has left the record.
