@@ -98,6 +98,7 @@ fn memory_does_not_grow_over_a_hundred_thousand_ticks() {
         listen_to_engine: Arc::new(|_, _, _| Ok(())),
         poll: |_| Default::default(),
         check_tags: |_, _, _| Ok(()),
+        tend_jobs: |_, _| unreachable!("no service has a job"),
         watch_sites: |_| Duration::from_hours(1),
         work,
         clock,

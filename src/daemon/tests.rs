@@ -84,7 +84,7 @@ impl TestDaemon {
                 listen_to_engine: Arc::new(|_, _, _| Ok(())),
                 poll: |_| Default::default(),
                 check_tags: |_, _, _| Ok(()),
-                tend_jobs: |_, _| Err(renew_base::problem::Problem::interrupted()),
+                tend_jobs: |_, _| unreachable!("no service has a job"),
                 watch_sites: |_| Duration::from_hours(1),
                 work,
                 clock,

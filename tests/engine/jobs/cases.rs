@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::shop::{Shop, stack};
 use crate::change::asking::{closed_window, configure, events};
+use crate::crossings::host::compose_service;
 use crate::secrets::sealed::Tool;
 use crate::support::http::ask;
 use crate::support::{text, wait_for};
@@ -323,4 +324,35 @@ fn the_file_of_a_secret_is_hidden_in_the_output_the_notice_and_the_page() {
         page.contains("&lt;b&gt; ***") && page.contains("no success yet") && !page.contains(KEY),
         "{page}"
     );
+}
+
+#[test]
+fn a_job_is_no_part_of_a_snapshot_of_stopped_containers() {
+    let Some(shop) = Shop::open(json!({ "snapshot": true })) else { return };
+    let sandbox = &shop.sandbox;
+    // `dump` writes to the data of `web` and to that of `other`, which must not tie them.
+    let tied = |version| {
+        let mut stack = stack(version);
+        stack["volumes"]["more"] = json!({});
+        stack["services"]["other"] = compose_service("echo x >/data/x; exec sleep 9999");
+        stack["services"]["other"]["image"] = json!("IMAGES/web:4");
+        stack["services"]["other"]["volumes"] = json!(["more:/data"]);
+        let mounts = ["../out:/out", "./script:/script:ro", "data:/data", "more:/more"];
+        stack["services"]["dump"]["volumes"] = json!(mounts);
+        stack
+    };
+    shop.push(&tied(1));
+    shop.sync(0);
+    shop.run();
+    let started = || sandbox.container("other")["State"]["StartedAt"].take();
+    let before = started();
+    shop.push(&tied(3));
+    shop.sync(2);
+    assert_eq!(sandbox.docker(["exec", &sandbox.ids()["web"][0], "cat", "/data/row"]), "first");
+    assert_eq!(started(), before);
+    let copies = sandbox.renew(["status", "--json"]).json()["services"][0]["data"].to_string();
+    assert!(!copies.contains("_more") && !copies.contains("/out"), "{copies}");
+    assert_eq!(shop.run(), "web:1 1 a");
+    let doctor = sandbox.renew(["doctor"]).to_string();
+    assert!(!doctor.contains("dump") && !doctor.contains("/out"), "{doctor}");
 }

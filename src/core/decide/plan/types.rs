@@ -1,4 +1,4 @@
-//! The inputs of the planner: desired, recorded and observed state. Plain values.
+//! The inputs of the planner: desired and observed state. Plain values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
