@@ -356,3 +356,18 @@ fn a_job_is_no_part_of_a_snapshot_of_stopped_containers() {
     let doctor = sandbox.renew(["doctor"]).to_string();
     assert!(!doctor.contains("dump") && !doctor.contains("/out"), "{doctor}");
 }
+
+#[test]
+fn a_job_does_not_get_an_image_ahead_of_a_compose_service_that_is_blocked() {
+    let Some(shop) = Shop::deployed(json!({})) else { return };
+    let mut blocked = stack(2);
+    blocked["volumes"]["absent"] = json!({ "external": true, "name": "SANDBOX-absent" });
+    blocked["services"]["web"]["volumes"] = json!(["data:/data", "absent:/absent"]);
+    blocked["services"]["dump"]["depends_on"] = json!([]);
+    shop.push_with(&blocked, "b");
+    assert_ne!(shop.sandbox.renew(["sync"]).code, 0);
+    assert_eq!((shop.web(), shop.run()), ("web:1".to_owned(), "web:1 1 a".to_owned()));
+    shop.push(&stack(2));
+    shop.sync(0);
+    assert_eq!(shop.run(), "web:2 1 b");
+}
