@@ -70,6 +70,7 @@ pub struct LiveLog {
     response: PolledResponse,
     /// The bytes that make no whole frame yet.
     framed: Vec<u8>,
+    has_ended: bool,
 }
 
 impl LiveLog {
@@ -82,12 +83,12 @@ impl LiveLog {
         let path = format!("/v{version}/containers/{id}/logs?stdout=1&stderr=1&follow=1");
         let response = PolledResponse::get(&engine.socket, &path, &[])
             .map_err(|cause| EngineError::from_http(&engine.socket, HttpError::Io(cause)))?;
-        Ok(LiveLog { response, framed: Vec::new() })
+        Ok(LiveLog { response, framed: Vec::new(), has_ended: false })
     }
 
     /// Appends what has been written since the last call to `text`. Returns true once no more can come.
     pub fn poll(&mut self, text: &mut Vec<u8>) -> bool {
-        let has_ended = self.response.poll(&mut self.framed).unwrap_or(true);
+        self.has_ended = self.has_ended || self.response.poll(&mut self.framed).unwrap_or(true);
         if self.response.status() == Some(200) {
             let mut end = 0;
             while let Some(next) = frame_end(&self.framed[end..]) {
@@ -95,7 +96,7 @@ impl LiveLog {
             }
             text.extend(unframed(self.framed.drain(..end).as_slice()));
         }
-        has_ended
+        self.has_ended
     }
 }
 
