@@ -50,11 +50,15 @@ pub fn run_now(
         show(&secrets::hide_in_output(&String::from_utf8_lossy(ready.as_slice())));
         has_ended
     };
-    let mut reviewed = clock.now();
+    let (mut reviewed, mut last_open) = (clock.now(), clock.now());
     loop {
-        // The engine may keep the log of a removed container open, so its end is only a hint.
-        if show_output(false) || clock.now() - reviewed >= PACE {
-            reviewed = clock.now();
+        // The end of the log is only a hint: that of a removed container may stay open, and one that
+        // cannot be read ends at once. So after it the looks begin quickly, and grow rarer.
+        let (has_ended, now) = (show_output(false), clock.now());
+        last_open = if has_ended { last_open } else { now };
+        let pause = if has_ended { PACE.min(reviewed - last_open) } else { PACE };
+        if now - reviewed >= pause {
+            reviewed = now;
             review(clients, config, service)?;
             if let Some(run) = result(&state, service, name, &id)? {
                 let deadline = clock.monotonic() + LAST_OUTPUT;

@@ -371,3 +371,14 @@ fn a_job_does_not_get_an_image_ahead_of_a_compose_service_that_is_blocked() {
     shop.sync(0);
     assert_eq!(shop.run(), "web:2 1 b");
 }
+
+#[test]
+fn the_command_returns_the_result_of_a_job_whose_log_cannot_be_read() {
+    let Some(shop) = Shop::open(json!({})) else { return };
+    shop.push(&with(|it| {
+        it["services"]["dump"]["logging"] = json!({ "driver": "none" });
+        it["services"]["dump"]["command"] = json!(["sh", "-c", "sleep 3; exit 6"]);
+    }));
+    shop.sync(0);
+    shop.sandbox.renew(["job", "app", "dump"]).expect(6);
+}
