@@ -6,7 +6,7 @@ use chrono::{DateTime, Utc};
 use super::obstacles::{self, Obstacle, Situation};
 use crate::apply::job::JobContainers;
 use crate::observe::engine_outage::{SETTLING, is_up_since};
-use crate::observe::jobs::{ended_run, is_overdue};
+use crate::observe::jobs::{ended_run, is_overdue, lost_run};
 use crate::observe::last_output::evidence;
 use renew_base::problem::Problem;
 use renew_base::secrets;
@@ -172,10 +172,7 @@ impl<'a> Tending<'a> {
         if let Some(lost) =
             self.jobs.all[index].running.clone().filter(|it| Some(&*it.container) != id)
         {
-            let (container, began, ended) = (lost.container, lost.since, self.now());
-            let failure = Some("has lost its container, so its result is unknown".to_owned());
-            let output = lost.output;
-            self.end(index, JobRun { container, began, ended, exit_code: None, failure, output })?;
+            self.end(index, lost_run(lost, self.now()))?;
         }
         let Some((container, seen)) = found else { return Ok(()) };
         let (job, now) = (&mut self.jobs.all[index], self.clients.clock.now());

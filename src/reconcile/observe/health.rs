@@ -24,7 +24,6 @@ use renew_core::answers::{EngineSight, Incident, IncidentKind, ServiceSight};
 use renew_core::config::Config;
 use renew_core::decide::answers::Health;
 use renew_core::decide::plan::{Desired, ServiceKey};
-use renew_core::state::jobs::Jobs;
 use renew_core::state::{Record, StateDir};
 use renew_stacks::model::Model;
 use renew_stacks::model::views::VolumeView;
@@ -58,8 +57,8 @@ pub fn poll_health(clients: &Clients<'_>, config: &Config) -> Result<EngineSight
             let keys = made.map(|made| differences(declared, made)).filter(|it| !it.is_empty());
             service.volumes.extend(keys.map(|keys| (volume.to_owned(), keys)));
         }
-        if let Some(Ok(Some(jobs))) = record.jobs().next().map(|_| Jobs::of(&state, &name)) {
-            service.ended_jobs = unjudged_runs(clients, &jobs, &record)?;
+        if record.jobs().next().is_some() {
+            service.ended_jobs = unjudged_runs(clients, &state, &name, &record)?;
         }
         sight.insert(name, service);
     }

@@ -9,8 +9,8 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{ContainerId, Inspected};
 use renew_core::config::stack_settings::JobTiming;
 use renew_core::decide::plan::ServiceKey;
-use renew_core::state::Record;
-use renew_core::state::jobs::{Job, JobRun, Jobs};
+use renew_core::state::jobs::{Job, JobRun, Jobs, RunningJob};
+use renew_core::state::{Record, StateDir};
 
 /// Returns true if the run of a `job` had exceeded its `timeout` at this time.
 pub fn is_overdue(job: &Job, record: &Record, at: DateTime<Utc>) -> bool {
@@ -38,22 +38,38 @@ pub fn ended_run(job: &Job, record: &Record, seen: &Inspected) -> Option<JobRun>
     Some(JobRun { container, began, ended, exit_code, failure, output: None })
 }
 
-/// The runs that have ended, and that the state of the `jobs` does not show yet.
+/// The run whose container somebody has removed before it was judged.
+pub fn lost_run(running: RunningJob, now: DateTime<Utc>) -> JobRun {
+    let RunningJob { container, since: began, output, .. } = running;
+    let failure = Some("has lost its container, so its result is unknown".to_owned());
+    JobRun { container, began, ended: now, exit_code: None, failure, output }
+}
+
+/// The runs that have ended, and that the state of a `service` does not show yet.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
 pub fn unjudged_runs(
     clients: &Clients<'_>,
-    jobs: &Jobs,
+    state: &StateDir,
+    service: &str,
     record: &Record,
 ) -> Result<Vec<(ServiceKey, JobRun)>, Problem> {
+    // The caller reports a state that cannot be read.
+    let jobs = || Jobs::of(state, service).ok().flatten().unwrap_or_default().all;
     let mut found = Vec::new();
-    for job in &jobs.all {
+    for job in jobs() {
         let Some(running) = &job.running else { continue };
-        let seen = clients.engine()?.inspect(&ContainerId(running.container.clone()))?;
-        found.extend(
-            seen.and_then(|it| ended_run(job, record, &it)).map(|it| (job.key.clone(), it)),
-        );
+        let run = match clients.engine()?.inspect(&ContainerId(running.container.clone()))? {
+            Some(seen) => ended_run(&job, record, &seen),
+            // Another process may have judged it just now, and has then stored that before the removal.
+            None => {
+                let mut still = jobs().into_iter().filter_map(|it| it.running);
+                let lost = still.find(|it| it.container == running.container);
+                lost.map(|it| lost_run(it, clients.clock.now()))
+            }
+        };
+        found.extend(run.map(|it| (job.key, it)));
     }
     Ok(found)
 }

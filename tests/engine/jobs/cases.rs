@@ -382,3 +382,16 @@ fn the_command_returns_the_result_of_a_job_whose_log_cannot_be_read() {
     shop.sync(0);
     shop.sandbox.renew(["job", "app", "dump"]).expect(6);
 }
+
+#[test]
+fn a_job_whose_container_was_removed_is_not_said_to_run() {
+    let Some(shop) = Shop::deployed(json!({})) else { return };
+    shop.start_long_run();
+    shop.sandbox.docker(["rm", "-f", &shop.sandbox.fill("SANDBOX-dump-job")]);
+    let job = shop.job();
+    assert!(job["running_since"].is_null(), "{job}");
+    assert!(text(&job, "/failure").ends_with("so its result is unknown"), "{job}");
+    shop.push(&stack(2));
+    shop.sandbox.plan_then_sync(0);
+    assert_eq!((shop.web(), &shop.job()["failure"]), ("web:2".to_owned(), &job["failure"]));
+}

@@ -89,7 +89,7 @@ fn still_running(
     jobs: &Jobs,
     record: &Record,
 ) -> Result<Option<String>, Problem> {
-    let ended = unjudged_runs(scope.cx.clients, jobs, record)?;
+    let ended = unjudged_runs(scope.cx.clients, &scope.cx.state, scope.name(), record)?;
     let mut running = jobs.all.iter().filter(|job| job.running.is_some());
     Ok(running
         .find(|job| ended.iter().all(|(key, _)| *key != job.key))
