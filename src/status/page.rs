@@ -2,16 +2,14 @@
 //! other resource.
 
 mod details;
+mod document;
 mod markup;
 mod row;
 mod tone;
 
 use std::collections::BTreeSet;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Local, Utc};
-use sha2::{Digest, Sha256};
 
 use super::time::{ago, minute};
 use super::{ConditionWords, Conditions, HeadPart, HostStatus, Kind, Urgency};
@@ -21,6 +19,8 @@ use renew_core::config::Config;
 use renew_core::decide::version::is_releases;
 use renew_core::state::outdated::{CountedReport, TagState};
 
+pub use document::security_policy;
+
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
@@ -28,21 +28,6 @@ pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 const IN_ORDER_MAX: usize = 12;
 /// The most services that the card of those which do not work names.
 const FAILING_MAX: usize = 4;
-const TEMPLATE: &str = include_str!("page/page.html");
-
-/// The content security policy, which allows exactly the style and the script of the template.
-pub fn security_policy() -> String {
-    let [style, script] = ["style", "script"].map(|tag| {
-        let (_, rest) = TEMPLATE.split_once(&format!("<{tag}>")).unwrap_or_default();
-        let (content, _) = rest.split_once(&format!("</{tag}>")).unwrap_or_default();
-        STANDARD.encode(Sha256::digest(content))
-    });
-    format!(
-        "default-src 'none'; style-src 'sha256-{style}'; script-src 'sha256-{script}'; \
-         connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
-         frame-ancestors 'none'"
-    )
-}
 
 /// Renders the page. The lists of the `status` leave out some of `all` conditions.
 pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
@@ -60,7 +45,7 @@ pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String 
     main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
     main.extend(status.outdated().map(|it| newer_tags(&it, status.at)));
     main += &footer(status);
-    TEMPLATE.replacen("{main}", &main, 1).replacen("{title}", &format!("{host}: {headline}"), 1)
+    document::refreshing(&format!("{host}: {headline}"), &main)
 }
 
 /// What stands above the services. A failure that was undone is only a line in its row.

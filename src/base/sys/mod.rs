@@ -8,6 +8,7 @@ pub mod exec;
 pub mod net;
 pub mod notify;
 pub mod process;
+pub mod random;
 pub mod sha256;
 pub mod threads;
 pub mod time;

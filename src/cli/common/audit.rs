@@ -26,7 +26,7 @@ impl Actor<'_> {
     /// Records that this person applied `action` to a service, or else to the host.
     pub fn record(self, config: &Config, action: &str, service: Option<&str>, detail: &str) {
         let Actor::Fleet(name) = self else { return record_for(config, action, service, detail) };
-        let event = Event::FleetOperator { action, service, name, detail };
+        let event = Event::NamedOperator { action, service, name, detail };
         events::publish(config, SystemClock::default().now(), None, event);
     }
 }

@@ -49,13 +49,13 @@ pub enum Event<'a> {
         /// The arguments in words; may be empty.
         detail: &'a str,
     },
-    /// An operator of the host's fleet sent a command to the push listener.
-    FleetOperator {
+    /// An operator without a user on this host gave a command: by `renew push`, or on a page.
+    NamedOperator {
         /// The verb, such as `push`.
         action: &'a str,
         /// The service, unless the command is for the host.
         service: Option<&'a str>,
-        /// The name in the caller's certificate.
+        /// The name in the caller's certificate, or of the login.
         name: &'a str,
         /// The arguments in words.
         detail: &'a str,

@@ -86,7 +86,7 @@ impl<'a> News<'a> {
                 let line = self.add(EventName::Operator, service, &message);
                 (line.reason, line.uid) = (action.to_owned(), Some(uid));
             }
-            Event::FleetOperator { action, service, name, detail } => {
+            Event::NamedOperator { action, service, name, detail } => {
                 let colon = if detail.is_empty() { "" } else { ": " };
                 let message = format!("{action}, asked by {name}{colon}{detail}");
                 self.add(EventName::Operator, service, &message).reason = action.to_owned();

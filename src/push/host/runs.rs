@@ -90,7 +90,7 @@ impl PushHost {
             // A remedy has an event of its own.
             PushOrder::Remedy { .. } => return,
         };
-        let event = Event::FleetOperator { action, service, name: operator.name(), detail };
+        let event = Event::NamedOperator { action, service, name: operator.name(), detail };
         events::publish(&self.config(), self.clock.now(), Some(&run.id), event);
     }
 

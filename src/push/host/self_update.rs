@@ -55,7 +55,7 @@ fn place(host: &PushHost, operator: &Operator) -> Result<(u16, UpdateAnswer), Pr
     Updater::check_allowed(&slots, &version)?;
     updater.dir.change(|slots| slots.search.ordered = Some(version.clone()))?;
     let (name, detail) = (operator.name(), &format!("to {version}"));
-    let event = Event::FleetOperator { action: "self-update", service: None, name, detail };
+    let event = Event::NamedOperator { action: "self-update", service: None, name, detail };
     events::publish(&config, updater.clock.now(), None, event);
     Ok((202, UpdateAnswer { version }))
 }

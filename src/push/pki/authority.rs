@@ -173,9 +173,7 @@ impl FleetAuthority {
 /// # Errors
 /// Fails if the system has none.
 pub fn random<const N: usize>() -> Result<[u8; N], Problem> {
-    let mut bytes = [0; N];
-    crypto::provider().secure_random.fill(&mut bytes).map_err(|_| failed("no random numbers"))?;
-    Ok(bytes)
+    renew_base::sys::random::bytes().map_err(failed)
 }
 
 /// The public key of somebody else.
