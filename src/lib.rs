@@ -17,3 +17,4 @@ pub mod notices;
 pub mod push;
 pub mod status;
 pub mod update;
+pub mod web;

@@ -99,6 +99,7 @@ fn memory_does_not_grow_over_a_hundred_thousand_ticks() {
         poll: |_| Default::default(),
         check_tags: |_, _, _| Ok(()),
         tend_jobs: |_, _| unreachable!("no service has a job"),
+        read_output: |_, _| unreachable!("there are no pages"),
         watch_sites: |_| Duration::from_hours(1),
         work,
         clock,

@@ -133,7 +133,7 @@ fn accept(
     verb::with_incoming(file, names, stop, |clients, request, services| {
         for (name, service) in names.iter().zip(services) {
             let Accepted { now, before, forgotten } =
-                match renew_reconcile::accept(clients, request, service) {
+                match renew_reconcile::accept(clients, request, service, None) {
                     Ok(accepted) => accepted,
                     Err(problem) => {
                         problems.push(problem);

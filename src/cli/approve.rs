@@ -91,7 +91,7 @@ fn approve(
 ) -> Result<Vec<ApprovedPart>, Vec<Problem>> {
     let (approved, usable) =
         verb::with_incoming(file, &[name.to_owned()], stop, |clients, request, services| {
-            renew_reconcile::approve(clients, request, services[0], id, &actor.name())
+            renew_reconcile::approve(clients, request, services[0], id, &actor.name(), None)
         })?;
     if let Some(ApprovalRequest { id, changes, .. }) = &approved {
         actor.record(

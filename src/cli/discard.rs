@@ -6,7 +6,6 @@ use super::common::clients::clients;
 use super::common::command::{Args, Command, JSON, Operands, Task, Usage};
 use super::common::load::UsableConfig;
 use super::common::{audit, load, verb};
-use super::pause::change_pauses;
 use super::restore::COPY;
 use crate::status::SnapshotPart;
 use renew_base::problem::Problem;
@@ -52,7 +51,7 @@ struct Discarded {
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
     let discarded =
-        change_pauses(file, |usable| Ok(vec![discard(usable, name, args.value(COPY).as_deref())?]));
+        load::with_config(file, |usable| Ok(vec![discard(usable, name, args.value(COPY).as_deref())?]));
     Ok(verb::answer(args, discarded, |all| all.iter().flat_map(describe).collect()))
 }
 

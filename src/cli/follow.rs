@@ -35,7 +35,7 @@ Example:
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Forward, |config, name| {
         let order = StateDir::at(&config.state_dir).record(name)?.order;
-        let Some(hold) = renew_reconcile::follow(config, name)? else {
+        let Some(hold) = renew_reconcile::follow(config, name, None)? else {
             return Ok("was not held".to_owned());
         };
         audit::record(config, "follow", name, "");

@@ -2,6 +2,7 @@
 //! command needs its own file and an entry in `COMMANDS`.
 
 mod accept;
+mod access;
 mod approve;
 mod common;
 mod completions;
@@ -84,6 +85,7 @@ const COMMANDS: &[Command] = &[
     leave::COMMAND,
     completions::COMMAND,
     man::COMMAND,
+    access::COMMAND,
     reload::COMMAND,
     health::COMMAND,
     metrics::COMMAND,

@@ -103,7 +103,7 @@ struct Paused<'p> {
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let PauseArgs { choice, duration, reason } = PauseArgs::new(args)?;
     let pause = from_now(duration, reason);
-    let paused = change_pauses(file, |usable| pause_all(usable, choice, &pause, Actor::Local));
+    let paused = load::with_config(file, |usable| pause_all(usable, choice, &pause, Actor::Local));
     Ok(verb::answer(args, paused, describe))
 }
 
@@ -120,22 +120,6 @@ pub fn remote(
 fn from_now(duration: Option<Duration>, reason: Option<String>) -> Pause {
     let now = SystemClock::default().now();
     Pause::new(now, duration.and_then(|duration| end_of(now, duration)), reason)
-}
-
-/// Calls `change` with the configuration. A broken file is only a warning as long as there is a
-/// last good copy.
-///
-/// # Errors
-/// Fails without a configuration, or if `change` does.
-pub fn change_pauses<T>(
-    file: Option<&ConfigFile>,
-    change: impl FnOnce(&UsableConfig) -> Result<T, Problem>,
-) -> Result<T, Vec<Problem>> {
-    let usable = load::load(file)?;
-    for problem in &usable.file_errors {
-        log::warn!("{problem}");
-    }
-    change(&usable).map_err(|problem| vec![problem])
 }
 
 fn describe(services: &[Paused<'_>]) -> Vec<String> {

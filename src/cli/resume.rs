@@ -7,7 +7,6 @@ use super::common::audit::Actor;
 use super::common::command::{ALL, Args, Command, JSON, Operands, ServiceChoice, Task, Usage};
 use super::common::load::UsableConfig;
 use super::common::{load, next_command, verb};
-use super::pause::change_pauses;
 use renew_base::problem::Problem;
 use renew_base::sys::time::clock::{Clock, SystemClock};
 use renew_core::config::ConfigFile;
@@ -52,7 +51,7 @@ struct Resumed {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let choice = args.service_or_all()?;
-    let resumed = change_pauses(file, |usable| resume(usable, choice, Actor::Local));
+    let resumed = load::with_config(file, |usable| resume(usable, choice, Actor::Local));
     let code = verb::answer(args, resumed, describe);
     Ok(next_command::name_others(file, args, NextCommand::Resume, code))
 }

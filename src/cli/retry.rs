@@ -50,7 +50,7 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
 /// Lifts the quarantine and the hold, and says what that means.
 pub fn lift(config: &Config, name: &str, actor: Actor<'_>) -> Result<String, Problem> {
     let hold = StateDir::at(&config.state_dir).record(name)?.hold;
-    let lifted = renew_reconcile::retry(config, name)?;
+    let lifted = renew_reconcile::retry(config, name, None)?;
     actor.record(config, "retry", Some(name), "");
     let ended =
         hold.map(|it| format!("no longer held on release {}, as after `follow`; ", it.release));

@@ -65,9 +65,9 @@ fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Back, |config, name| {
         let (release, copies) = if args.has(WITH_DATA) {
             let clients = clients(&clock, config, Stop::default());
-            renew_reconcile::rollback_with_data(&clients, config, name, to, now)?
+            renew_reconcile::rollback_with_data(&clients, config, name, to, None, now)?
         } else {
-            (renew_reconcile::rollback(config, name, to, now)?, Vec::new())
+            (renew_reconcile::rollback(config, name, to, None, now)?, Vec::new())
         };
         let (id, commit) = (release.id, short(&release.commit));
         let data = copies.first().map_or_else(String::new, |DataCopy { taken, .. }| {

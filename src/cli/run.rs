@@ -15,6 +15,7 @@ use super::printing::group::Detail;
 use super::printing::{diagnostics, logging, output};
 use super::self_update;
 use super::sync::{self, SyncArgs};
+use crate::daemon::Sequel;
 use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Succession};
 use crate::update::process::Package;
 use renew_base::problem::{Cause, Problem};
@@ -25,12 +26,15 @@ use renew_base::sys::time::zone;
 use renew_clients::connections::Clients;
 use renew_clients::connections::freshness::Sharing;
 use renew_clients::connections::process_cache::ProcessCache;
+use renew_core::config::Service;
 use renew_core::config::value::duration;
 use renew_core::config::{self, Config, ConfigFile, Loaded};
 use renew_core::decide::timing::scheduler::{Trigger, WaitReason, Wakeup};
 use renew_core::events::{self, Event};
+use renew_core::state::history::ContainerEvidence;
 use renew_core::state::outdated::Occasion;
 use renew_core::state::runs::last_run::Runner;
+use renew_reconcile::jobs::Outlook;
 use renew_reconcile::{CurrentRound, FaultListener, Pass, PassRequest, Report, Round, Synced};
 
 /// The `run` command.
@@ -178,9 +182,8 @@ fn start_daemon(
         poll,
         check_tags,
         watch_sites,
-        tend_jobs: |config, service| {
-            renew_reconcile::jobs::tend(&clients(&CLOCK, config, Stop::default()), config, service)
-        },
+        tend_jobs,
+        read_output,
         clock: Arc::new(*CLOCK),
         inbox,
     };
@@ -197,6 +200,14 @@ fn start_daemon(
 /// Looks for newer tags, and tells of them.
 fn check_tags(config: &Config, stop: Stop, occasion: Occasion) -> Result<(), Problem> {
     renew_reconcile::check_tags(&clients(&CLOCK, config, stop), config, occasion)
+}
+
+fn tend_jobs(config: &Config, service: &Service) -> Result<Outlook, Problem> {
+    renew_reconcile::jobs::tend(&clients(&CLOCK, config, Stop::default()), config, service)
+}
+
+fn read_output(config: &Config, service: &Service) -> Result<Vec<ContainerEvidence>, Problem> {
+    renew_reconcile::last_output(&clients(&CLOCK, config, Stop::default()), config, service)
 }
 
 /// Listens to the engine of a `config`, and watches the health checks of the configuration `in_use`.
@@ -223,12 +234,21 @@ fn reload(file: &ConfigFile, overrides: Overrides) -> Result<Loaded, Vec<Problem
 /// Begins a run of one service.
 fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobResult {
     starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
-    if let Some(order) = job.order
-        && let Err(problem) =
-            daemon::carry_out(order, job, &clients(&CLOCK, &job.config, job.stop.clone()))
-    {
-        return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
-    }
+    let sequel = job.order.as_ref().map_or(Sequel::Run, |order| {
+        let clients = clients(&CLOCK, &job.config, job.stop.clone());
+        daemon::carry_out(order, &job.config, &job.service, &job.run, &clients)
+    });
+    let job = &match sequel {
+        Sequel::Run => job.clone(),
+        // The order has met a fault, which must not wait for the next tick.
+        Sequel::Nothing if job.fault.load(Ordering::SeqCst) => {
+            RunJob { trigger: Trigger::Engine, attribution: None, ..job.clone() }
+        }
+        Sequel::Nothing => return JobResult::NoRun,
+        Sequel::Failure(problem) => {
+            return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
+        }
+    };
     // The polls of the round may be older than the fault.
     let round = round.of(&job.config).filter(|_| !job.fault.load(Ordering::SeqCst));
     let own = ServicePass::new(job, job.trigger, cache, round);
@@ -296,9 +316,10 @@ impl ServicePass {
     ) -> ServicePass {
         let mut clients = clients(&CLOCK, &job.config, job.stop.clone());
         clients.run.clone_from(&job.run);
+        clients.order = job.attribution.clone().filter(|_| trigger == job.trigger);
         (clients.doorbell, clients.fault) = (Some(job.doorbell.clone()), Arc::clone(&job.fault));
         // An order has changed the state since its request.
-        if let (Some(request), None, Some(_)) = (&job.request, job.order, &round) {
+        if let (Some(request), None, Some(_)) = (&job.request, &job.order, &round) {
             clients.round = Sharing::for_request(request, CLOCK.monotonic());
         }
         let clients = clients.triggered_by(trigger.name()).sharing(cache);

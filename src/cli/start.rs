@@ -34,7 +34,7 @@ Example:
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     record_and_sync(file, args, Direction::Forward, |config, name| {
-        renew_reconcile::start(config, name, SystemClock::default().now())?;
+        renew_reconcile::start(config, name, None, SystemClock::default().now())?;
         audit::record(config, "start", name, "");
         Ok("no longer leaves down what was stopped on purpose".to_owned())
     })

@@ -5,9 +5,8 @@ use serde_json::Value;
 
 use super::common::audit::Actor;
 use super::common::command::{Args, Command, Flag, JSON, Operands, Task, Usage};
-use super::common::load::UsableConfig;
+use super::common::load::{self, UsableConfig};
 use super::common::verb;
-use super::pause::change_pauses;
 use renew_base::problem::Problem;
 use renew_base::sys::exec::Cancel;
 use renew_base::sys::time::clock::SystemClock;
@@ -63,7 +62,7 @@ struct Unlocked {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let (name, holder) = (args.service()?, args.value(HOLDER));
-    let unlocked = change_pauses(file, |usable| {
+    let unlocked = load::with_config(file, |usable| {
         Ok(vec![unlock(usable, name, holder.as_deref(), Actor::Local)?])
     });
     Ok(verb::answer(args, unlocked, |all| all.iter().map(describe).collect()))

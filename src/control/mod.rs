@@ -30,7 +30,7 @@ use renew_base::sys::time::clock::{Clock, SystemClock};
 pub use client::health;
 pub use client::{healthy_version, live, reload};
 pub use protocol::{
-    Caller, ControlCommand, ControlHandler, PauseTerms, Refused, Reply, ServiceCommand,
+    Caller, ControlCommand, ControlHandler, PauseTerms, Press, Refused, Reply, ServiceCommand,
     ServiceOrder,
 };
 
@@ -69,7 +69,7 @@ pub fn serve(
 }
 
 fn answer(connection: &mut Connection, handler: &ControlHandler) -> io::Result<()> {
-    let caller = Caller { uid: socket_peercred(&*connection)?.uid.as_raw() };
+    let caller = Caller::User(socket_peercred(&*connection)?.uid.as_raw());
     let request = http::read_head(connection).and_then(|head| {
         wire::check_origin(&head)?;
         Ok((head.whole_body(connection, BODY_BYTES_MAX)?, head))

@@ -4,6 +4,7 @@ use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
 use renew_base::problem::Problem;
+use renew_core::state::Seen;
 
 /// A command to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,10 +46,18 @@ impl ServiceCommand {
                 let duration = duration.iter().map(|duration| format!("for {duration}"));
                 ("pause", duration.chain(reason.clone()).collect())
             }
-            Self::Order(order @ ServiceOrder::Rollback(Some(id))) => {
-                (order.verb(), vec![format!("to release {id}")])
+            Self::Order(ServiceOrder::Retry) => ("retry", Vec::new()),
+            Self::Order(ServiceOrder::Follow) => ("follow", Vec::new()),
+            Self::Order(ServiceOrder::Rollback(to)) => {
+                ("rollback", Vec::from_iter(to.map(|id| format!("to release {id}"))))
             }
-            Self::Order(order) => (order.verb(), Vec::new()),
+            Self::Order(ServiceOrder::RollbackWithData(id)) => {
+                ("rollback", vec![format!("to release {id}, with its data")])
+            }
+            Self::Order(ServiceOrder::Accept) => ("accept", Vec::new()),
+            Self::Order(ServiceOrder::Approve(id)) => ("approve", vec![id.clone()]),
+            Self::Order(ServiceOrder::Start) => ("start", Vec::new()),
+            Self::Order(ServiceOrder::Job(name)) => ("job", vec![name.clone()]),
         }
     }
 }
@@ -64,8 +73,9 @@ pub struct PauseTerms {
     pub reason: Option<String>,
 }
 
-/// A command that needs the lock of its service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A command that needs the lock of its service. The socket has routes for some, and a page has
+/// buttons for all.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServiceOrder {
     /// Try again what has failed.
     Retry,
@@ -73,27 +83,34 @@ pub enum ServiceOrder {
     Follow,
     /// Hold the service on this release, by default the previous one.
     Rollback(Option<u64>),
+    /// Hold it on this release, and restore the snapshot of that.
+    RollbackWithData(u64),
     /// Allow the changes that are refused.
     Accept,
+    /// Approve the change with this id.
+    Approve(String),
+    /// End the stops on purpose.
+    Start,
+    /// Start the job of this name.
+    Job(String),
 }
 
-impl ServiceOrder {
-    /// The name of the command.
-    pub fn verb(self) -> &'static str {
-        match self {
-            Self::Retry => "retry",
-            Self::Follow => "follow",
-            Self::Rollback(_) => "rollback",
-            Self::Accept => "accept",
-        }
-    }
+/// The sender of a command.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Caller {
+    /// A user on the socket, as the kernel reports it (`SO_PEERCRED`, unix(7)).
+    User(u32),
+    /// Somebody who has logged in.
+    Page(Press),
 }
 
-/// The sender of a command, as the kernel reports it (`SO_PEERCRED`, unix(7)).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Caller {
-    /// The user.
-    pub uid: u32,
+/// The press of a button.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Press {
+    /// The name of the person.
+    pub by: String,
+    /// What the page has shown.
+    pub seen: Seen,
 }
 
 /// The reply to a command.

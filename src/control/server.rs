@@ -2,7 +2,7 @@
 //! other. Further callers wait in the kernel's backlog, where they cost renew nothing.
 
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -47,6 +47,22 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     // Accepted sockets inherit this. Without it a body waits until its head is acknowledged.
     net::sockopt::set_tcp_nodelay(&listener, true)?;
     Ok(listener)
+}
+
+/// Listens on an `address`, tells of that as `listening`, and calls `serve` for each connection until `ending`.
+///
+/// # Errors
+/// As [`bind`] and [`accept`].
+pub fn listen(
+    address: SocketAddr,
+    limits: &Limits,
+    ending: &StoppableWait,
+    listening: impl FnOnce(SocketAddr),
+    serve: Arc<dyn Fn(&mut Connection) + Send + Sync>,
+) -> io::Result<()> {
+    let socket = bind(address)?;
+    listening(socket.local_addr()?);
+    accept(socket.as_fd(), limits, ending, serve)
 }
 
 /// Calls `serve` for each connection to the non-blocking `listener`, until `ending`.

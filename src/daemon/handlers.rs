@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use chrono::DateTime;
 
 use super::Daemon;
+use super::orders::Order;
 use super::reload::{ConfigStep, keep_fixed_paths};
 use super::requests::{ControlRequest, Message, unavailable};
 use super::shutdown::{Shutdown, ShutdownPhase, Succession};
@@ -129,11 +130,7 @@ impl Daemon<'_> {
                 self.request_run(service, &command, caller)
             }
             ControlCommand::Reload => {
-                let (action, uid) = ("reload", caller.uid);
-                self.announce(
-                    None,
-                    events::Event::Operator { action, service: None, uid, detail: "" },
-                );
+                self.announce(None, operator_event(&caller, "reload", None, ""));
                 match self.reload() {
                     Ok(()) => Reply::Loaded { services: self.config.here().count() },
                     Err(problems) => Reply::Refused(Refused::Invalid, problems),
@@ -156,22 +153,25 @@ impl Daemon<'_> {
         if let Err(problem) = self.config.service_here(&service) {
             return Refused::Unknown.because(problem);
         }
-        if let ServiceCommand::Order(order) = command {
-            let waiting = self.orders.entry(service.clone()).or_insert(*order);
-            if waiting != order {
+        let press = match &caller {
+            Caller::User(_) => None,
+            Caller::Page(press) => Some(press.clone()),
+        };
+        // Whatever a page asks for is checked under the lock first.
+        if press.is_some() || matches!(command, ServiceCommand::Order(_)) {
+            let order = Order { command: command.clone(), press };
+            let waiting = self.orders.entry(service.clone()).or_insert_with(|| order.clone());
+            if *waiting != order {
                 let message = format!("{service}: `{}` still waits for its run", waiting.verb());
-                let resolution = "ask again when that run has begun; GET /status shows it";
+                let resolution = "ask again when that run has begun; the status shows it";
                 return Refused::Conflict.because(Problem::setup(Cause::Busy, message, resolution));
             }
         }
         let run = self.runs.wanted(&service);
         let (action, mut details) = command.words();
-        details.push(format!("run {run} is queued"));
-        let (uid, detail) = (caller.uid, &details.join("; "));
-        self.announce(
-            Some(&run),
-            events::Event::Operator { action, service: Some(&service), uid, detail },
-        );
+        details.extend(matches!(caller, Caller::User(_)).then(|| format!("run {run} is queued")));
+        let detail = details.join("; ");
+        self.announce(Some(&run), operator_event(&caller, action, Some(&service), &detail));
         self.on(SchedulerEvent::Wanted(service.clone()));
         Reply::Accepted { service, run }
     }
@@ -248,5 +248,19 @@ impl Daemon<'_> {
 
     fn running_services(&self) -> String {
         self.jobs.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+    }
+}
+
+fn operator_event<'a>(
+    caller: &'a Caller,
+    action: &'a str,
+    service: Option<&'a str>,
+    detail: &'a str,
+) -> events::Event<'a> {
+    match caller {
+        Caller::User(uid) => events::Event::Operator { action, service, uid: *uid, detail },
+        Caller::Page(press) => {
+            events::Event::NamedOperator { action, service, name: &press.by, detail }
+        }
     }
 }

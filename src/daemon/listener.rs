@@ -2,7 +2,6 @@
 //! strangers, so a refused request is counted and leaves no other trace.
 
 use std::net::IpAddr;
-use std::os::fd::AsFd;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -36,7 +35,7 @@ const ROUTES: &str = "POST /hook/NAME needs listen.secret_file, GET /metrics nee
                       GET / and GET /summary need listen.page";
 
 /// The state of the listener, which outlives a change of its settings.
-pub struct WebListener {
+pub struct Listener {
     queries: Arc<Queries>,
     inbox: SyncSender<Message>,
     recent: Mutex<RecentHooks>,
@@ -45,11 +44,11 @@ pub struct WebListener {
 /// A refused request: its counter, its status code and the explanation for the caller.
 struct Rejection(HookResult, u16, Problem);
 
-impl WebListener {
+impl Listener {
     /// Creates a listener that does not listen yet.
-    pub fn new(queries: &Arc<Queries>, inbox: &SyncSender<Message>) -> Arc<WebListener> {
+    pub fn new(queries: &Arc<Queries>, inbox: &SyncSender<Message>) -> Arc<Listener> {
         let (queries, inbox) = (Arc::clone(queries), inbox.clone());
-        Arc::new(WebListener { queries, inbox, recent: Mutex::default() })
+        Arc::new(Listener { queries, inbox, recent: Mutex::default() })
     }
 
     /// Starts, restarts or stops the listener as `config` says.
@@ -72,12 +71,12 @@ impl WebListener {
     ) -> Result<(), Problem> {
         listen.secret()?;
         let address = listen.address;
-        let served = server::bind(address).and_then(|socket| {
-            log::info!("listening on http://{}", socket.local_addr()?);
+        let listening = |address| {
+            log::info!("listening on http://{address}");
             ready();
-            let answer = Arc::new(move |caller: &mut Connection| self.answer(caller, &listen));
-            server::accept(socket.as_fd(), &LIMITS, ending, answer)
-        });
+        };
+        let answer = Arc::new(move |caller: &mut Connection| self.answer(caller, &listen));
+        let served = server::listen(address, &LIMITS, ending, listening, answer);
         served.map_err(|cause| {
             let resolution = "name another listen.address; `ss -tlnp` shows the ports in use";
             Problem::setup(
@@ -131,7 +130,10 @@ impl WebListener {
             ("GET" | "HEAD", [""]) if listen.page => {
                 check_host(head, listen)?;
                 let response = ServerResponse::new(200, page::CONTENT_TYPE, self.queries.page());
-                Ok(response.with("Content-Security-Policy", &page::security_policy()))
+                Ok(response.with(
+                    "Content-Security-Policy",
+                    &page::security_policy(page::Readers::Anybody),
+                ))
             }
             _ => {
                 let problem = Problem::setup(Cause::NotFound, "there is no such route", ROUTES);

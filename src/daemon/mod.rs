@@ -14,6 +14,7 @@ mod log_lines;
 mod orders;
 mod outdated;
 mod pace;
+mod pages;
 mod pool;
 mod pushes;
 mod queries;
@@ -37,7 +38,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, Utc};
 
-use crate::control::{self, ControlHandler, ServiceOrder};
+use crate::control::{self, ControlHandler};
 use crate::push::host::{PushHost, PushPasses};
 use crate::status::{Live, LiveConfig, LiveWorkers};
 use component_events::ComponentEvents;
@@ -45,9 +46,11 @@ use discovery::Newcomers;
 use healing::ListenToEngine;
 use health_poll::PollEngine;
 use jobs::TendJobs;
-use listener::WebListener;
+use listener::Listener;
+use orders::Order;
 use outdated::CheckTags;
 use pace::PublishPace;
+use pages::{Pages, ReadOutput};
 use pool::WorkerPool;
 use queries::Queries;
 use reload::Reloader;
@@ -71,7 +74,7 @@ use updates::Updates;
 use view::{ActiveRun, SharedStatus, View};
 
 pub use log_lines::log_events;
-pub use orders::carry_out;
+pub use orders::{Sequel, carry_out};
 pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;
@@ -103,6 +106,7 @@ pub struct Setup<'a> {
     pub check_tags: CheckTags,
     pub watch_sites: WatchSites,
     pub tend_jobs: TendJobs,
+    pub read_output: ReadOutput,
     /// Runs the passes of pushes. Without it the daemon takes none.
     pub pushes: Option<Box<dyn PushPasses>>,
     /// The source of time.
@@ -129,7 +133,8 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     let first = View::initial(&config, setup.path, since);
     let shared = Arc::new(SharedStatus::new(Arc::clone(&clock), supervisor.components(), first));
     let queries = Queries::new(&shared, &clock, setup.poll);
-    let listener = WebListener::new(&queries, &sender);
+    let listener = Listener::new(&queries, &sender);
+    let pages = Pages::new(&queries, &sender, setup.read_output);
     listen(&mut supervisor, &config, requests::handler(Arc::clone(&queries), sender.clone()))?;
     let rejected_since = setup.rejected.then_some(since);
     let mut daemon = Daemon {
@@ -164,6 +169,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
     {
         pushes::follow(&mut supervisor, &daemon.config, host.as_ref());
         listener.follow(&mut supervisor, &daemon.config);
+        pages.follow(&mut supervisor, &daemon.config);
         heartbeat::follow(&mut supervisor, &daemon.config, &queries);
         components.update(&daemon.shared.components(), |event| daemon.announce(None, event));
         outdated::follow(&mut supervisor, &daemon.config, &queries, setup.check_tags);
@@ -179,10 +185,7 @@ pub fn run(setup: Setup<'_>) -> Result<Option<Succession>, Problem> {
             daemon.handle(message);
         }
         daemon.make_room(host.as_deref());
-        daemon.poll_config();
-        daemon.follow_folders();
-        daemon.on(SchedulerEvent::Woken);
-        daemon.enforce_deadline();
+        daemon.catch_up();
         if pace.is_due(daemon.scheduler.waiting() + daemon.parked.len(), daemon.clock.monotonic()) {
             daemon.publish();
         }
@@ -232,12 +235,12 @@ struct Daemon<'a> {
     /// The flag by which each of them learns of a fault.
     faults: BTreeMap<String, Arc<AtomicBool>>,
     /// The order that waits for the next run of each service.
-    orders: BTreeMap<String, ServiceOrder>,
+    orders: BTreeMap<String, Order>,
     runs: RunTracker,
     shared: Arc<SharedStatus>,
     systemd: Systemd,
-    /// The original triggers of runs that restart because they fetched a new configuration.
-    restarted: BTreeMap<String, Trigger>,
+    /// The runs that restart because they fetched a new configuration.
+    restarted: BTreeMap<String, ActiveRun>,
     /// Shared by all runs that use the same configuration.
     has_fetched_newer_config: Arc<AtomicBool>,
     newcomers: Newcomers,
@@ -269,6 +272,14 @@ impl Daemon<'_> {
 
     fn now(&self) -> Now {
         Now { wall: self.clock.now(), monotonic: self.clock.monotonic() }
+    }
+
+    /// Does what has become due without a message.
+    fn catch_up(&mut self) {
+        self.poll_config();
+        self.follow_folders();
+        self.on(SchedulerEvent::Woken);
+        self.enforce_deadline();
     }
 
     /// The time until something is due, unless a message comes first.
@@ -321,18 +332,26 @@ impl Daemon<'_> {
         let restarted = self.restarted.remove(&service);
         // Restart only once, or a repository whose configuration keeps changing would loop forever.
         let restart = if restarted.is_some() { Restart::Done } else { Restart::Allowed };
-        let trigger = restarted.unwrap_or(trigger);
+        // It may now stand in for a tick or a request, so it has to ask the remote.
+        let trigger = restarted.as_ref().map_or(trigger, |run| run.trigger.max(Trigger::Schedule));
+        let order = self.orders.remove(&service);
+        let attribution = order.as_ref().and_then(Order::attribution);
+        let attribution = attribution.or_else(|| restarted?.attribution);
         let id = self.runs.begins(&service, trigger.name(), self.clock.now());
         log::debug!("{service}: run {id} begins ({})", trigger.name());
         let stop = Stop::default();
         let settings = discovery::settings_of(&self.config, &service);
         let silence_max = settings.map(view::silence_max).unwrap_or_default();
-        let active =
-            ActiveRun { service: service.clone(), trigger, stop: stop.clone(), silence_max };
+        let active = ActiveRun {
+            service: service.clone(),
+            trigger,
+            attribution: attribution.clone(),
+            stop: stop.clone(),
+            silence_max,
+        };
         self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.has_fetched_newer_config);
-        let order = self.orders.remove(&service);
         let fault = Arc::new(AtomicBool::new(self.scheduler.heals(&service)));
         self.faults.insert(service.clone(), Arc::clone(&fault));
         let (inbox, name) = (self.sender.clone(), service.clone());
@@ -342,6 +361,7 @@ impl Daemon<'_> {
             service: service.clone(),
             run: id,
             order,
+            attribution,
             config,
             trigger,
             restart,
@@ -379,6 +399,7 @@ impl Daemon<'_> {
                 let error = error.or(report.problems.first());
                 (result.unwrap_or(Outcome::Failed), error.cloned())
             }
+            JobResult::NoRun => (Outcome::Skipped, None),
             JobResult::Panicked(panic) => {
                 let message = format!("{service}: a bug in renew ended its run: {panic}");
                 let resolution = "it is tried again at its next time; please report it";
@@ -415,9 +436,7 @@ impl Daemon<'_> {
     /// Repeats a run with the configuration that it has brought.
     fn start_over(&mut self, service: String, active: Option<ActiveRun>) {
         self.runs.restarts(&service);
-        // It may now stand in for a tick or a request, so it has to ask the remote.
-        let trigger = active.map(|run| run.trigger.max(Trigger::Schedule));
-        self.restarted.extend(trigger.map(|trigger| (service.clone(), trigger)));
+        self.restarted.extend(active.map(|run| (service.clone(), run)));
         self.on(SchedulerEvent::Wanted(service.clone()));
         self.hand_on_tick(&service);
         self.on(SchedulerEvent::Ended(service));

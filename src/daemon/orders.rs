@@ -1,33 +1,62 @@
-//! The operator's commands that arrive on the control socket. Like their counterparts on the
-//! command line they only write state; the run that follows changes the containers.
+//! The operator's commands that arrive on the control socket or from a page. Like their counterparts
+//! on the command line they only write state; the run that follows changes the containers.
 
-use super::pool::RunJob;
-use crate::control::{PauseTerms, Refused, Reply, ServiceOrder};
+use crate::control::{PauseTerms, Press, Refused, ServiceCommand, ServiceOrder};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::time::clock::Clock;
 use renew_clients::connections::Clients;
 use renew_core::config::Config;
 use renew_core::config::value::duration;
 use renew_core::events::{self, Event};
+use renew_core::state::access::Access;
 use renew_core::state::{Pause, StateDir, pause};
-use renew_reconcile::PassRequest;
+use renew_reconcile::{PassRequest, lock_service};
+
+/// A command that waits for the next run of its service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Order {
+    pub command: ServiceCommand,
+    /// `None` if it came by the socket.
+    pub press: Option<Press>,
+}
+
+impl Order {
+    /// The name of its command.
+    pub fn verb(&self) -> &'static str {
+        self.command.words().0
+    }
+
+    /// Says for the history who has pressed its button.
+    pub fn attribution(&self) -> Option<String> {
+        Some(format!("{}, asked by {}", self.verb(), self.press.as_ref()?.by))
+    }
+}
+
+/// What follows an order.
+#[derive(Debug)]
+pub enum Sequel {
+    Run,
+    /// No run: the order has only started a job, or a button has done nothing.
+    Nothing,
+    Failure(Problem),
+}
 
 /// Begins a pause, or ends it if there are no `terms`. It needs neither a worker nor the lock of
-/// the service, so it is done before the caller gets its answer.
+/// the service, so a caller on the socket gets its answer only afterwards.
 pub fn set_pause(
     config: &Config,
     service: &str,
     terms: Option<&PauseTerms>,
     clock: &dyn Clock,
-) -> Result<(), Reply> {
-    config.service_here(service).map_err(|problem| Refused::Unknown.because(problem))?;
+) -> Result<(), (Refused, Problem)> {
+    config.service_here(service).map_err(|problem| (Refused::Unknown, problem))?;
     let now = clock.now();
     let until = match terms.and_then(|terms| terms.duration.as_deref()).map(duration::parse) {
         None => None,
         Some(Ok(duration)) if !duration.is_zero() => Some(now + duration),
         Some(Ok(_) | Err(_)) => {
             let (message, hint) = ("\"for\" is not a positive duration", "write it like \"2h\"");
-            return Err(Refused::Invalid.because(Problem::setup(Cause::BadRequest, message, hint)));
+            return Err((Refused::Invalid, Problem::setup(Cause::BadRequest, message, hint)));
         }
     };
     let state = StateDir::at(&config.state_dir);
@@ -37,34 +66,89 @@ pub fn set_pause(
         }
         None => pause::end(&state, service, clock).map(drop),
     });
-    stored.map_err(|problem| Refused::Unavailable.because(problem))
+    stored.map_err(|problem| (Refused::Unavailable, problem))
 }
 
-/// Carries out an order before the run of `job`, when no other run of the daemon has the service.
-///
-/// # Errors
-/// Fails like the command of the same name. The problem is also published, with the run's id.
-pub fn carry_out(order: ServiceOrder, job: &RunJob, clients: &Clients<'_>) -> Result<(), Problem> {
-    let (config, name, now) = (&*job.config, job.service.as_str(), clients.clock.now());
+/// Carries out an order before the `run` of a service, when no other run of the daemon has that. It fails
+/// like the command of the same name, and the problem is published with the run's id.
+pub fn carry_out(
+    order: &Order,
+    config: &Config,
+    name: &str,
+    run: &str,
+    clients: &Clients<'_>,
+) -> Sequel {
     let note = |reason: &str, message: &str| {
         let event = Event::Note { reason, service: Some(name), message };
-        events::publish(config, clients.clock.now(), Some(&job.run), event);
+        events::publish(config, clients.clock.now(), Some(run), event);
     };
-    let result = match order {
-        ServiceOrder::Retry => renew_reconcile::retry(config, name).map(drop),
-        ServiceOrder::Follow => renew_reconcile::follow(config, name).map(drop),
-        ServiceOrder::Rollback(to) => renew_reconcile::rollback(config, name, to, now).map(drop),
-        ServiceOrder::Accept => {
-            let service = config.service_here(name)?;
-            let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
-            renew_reconcile::accept(clients, &request, service).map(|accepted| {
-                for refusal in accepted.now {
-                    note("accepted", &format!("accepted: {}", refusal.description));
-                }
-            })
+    match apply(order, config, name, clients, &note) {
+        Ok(()) if matches!(order.command, ServiceCommand::Order(ServiceOrder::Job(_))) => {
+            Sequel::Nothing
         }
+        Ok(()) => Sequel::Run,
+        Err(problem) => {
+            note(problem.cause.key(), &format!("no {}: {problem}", order.verb()));
+            if order.press.is_some() { Sequel::Nothing } else { Sequel::Failure(problem) }
+        }
+    }
+}
+
+fn apply(
+    Order { command, press }: &Order,
+    config: &Config,
+    name: &str,
+    clients: &Clients<'_>,
+    note: &dyn Fn(&str, &str),
+) -> Result<(), Problem> {
+    press.as_ref().map_or(Ok(()), |press| check_access(config, name, &press.by))?;
+    let (service, now) = (config.service_here(name)?, clients.clock.now());
+    let (seen, by) = press.as_ref().map(|press| (&press.seen, press.by.as_str())).unzip();
+    let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
+    let pause = |terms| {
+        let _lock = lock_service(config, name, seen)?;
+        set_pause(config, name, terms, clients.clock).map_err(|(_, problem)| problem)
     };
-    result.inspect_err(|problem| {
-        note(problem.cause.key(), &format!("no {}: {problem}", order.verb()))
-    })
+    let order = match command {
+        ServiceCommand::Sync => return lock_service(config, name, seen).map(drop),
+        ServiceCommand::Pause(terms) => return pause(Some(terms)),
+        ServiceCommand::Resume => return pause(None),
+        ServiceCommand::Order(order) => order,
+    };
+    match order {
+        ServiceOrder::Retry => renew_reconcile::retry(config, name, seen).map(drop),
+        ServiceOrder::Follow => renew_reconcile::follow(config, name, seen).map(drop),
+        ServiceOrder::Start => renew_reconcile::start(config, name, seen, now),
+        ServiceOrder::Rollback(to) => {
+            renew_reconcile::rollback(config, name, *to, seen, now).map(drop)
+        }
+        ServiceOrder::RollbackWithData(to) => {
+            renew_reconcile::rollback_with_data(clients, config, name, Some(*to), seen, now)
+                .map(drop)
+        }
+        ServiceOrder::Approve(id) => {
+            let by = by.unwrap_or_default();
+            renew_reconcile::approve(clients, &request, service, Some(id), by, seen).map(drop)
+        }
+        ServiceOrder::Accept => {
+            for refusal in renew_reconcile::accept(clients, &request, service, seen)?.now {
+                note("accepted", &format!("accepted: {}", refusal.description));
+            }
+            Ok(())
+        }
+        ServiceOrder::Job(job) => {
+            let _lock = lock_service(config, name, seen)?;
+            renew_reconcile::jobs::start_now(clients, config, service, job)
+        }
+    }
+}
+
+/// An order may have waited for a long run, and its person may have lost the right meanwhile.
+fn check_access(config: &Config, service: &str, person: &str) -> Result<(), Problem> {
+    let access = Access::of(&StateDir::at(&config.state_dir))?;
+    if access.person(person).is_some_and(|it| it.may_act_on(service)) {
+        return Ok(());
+    }
+    let message = format!("{person} may no longer act on {service}");
+    Err(Problem::setup(Cause::PageOutdated, message, "see `renew access list`"))
 }

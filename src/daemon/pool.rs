@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::control::ServiceOrder;
+use super::orders::Order;
 use renew_base::sys::threads::doorbell::Doorbell;
 use renew_base::sys::threads::mutex::locked;
 use renew_base::sys::threads::stop::Stop;
@@ -24,7 +24,9 @@ pub struct RunJob {
     /// The id of the run.
     pub run: String,
     /// An operator's order that is carried out first.
-    pub order: Option<ServiceOrder>,
+    pub order: Option<Order>,
+    /// Who has asked for the run on a page, in words. It outlasts a restart of the run.
+    pub attribution: Option<String>,
     /// The configuration of the run.
     pub config: Arc<Config>,
     /// The event that caused the run.
@@ -62,6 +64,8 @@ pub enum JobResult {
     Parked(Wakeup, Box<dyn ParkedRun>),
     /// The run finished with this report.
     Done(Report),
+    /// The job was only an order, which no run has followed.
+    NoRun,
     /// The run fetched a new configuration file, which is in place now.
     ConfigMoved,
     /// The run found other stack folders than its configuration has.

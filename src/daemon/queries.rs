@@ -80,8 +80,7 @@ impl Queries {
     pub fn page(&self) -> String {
         self.page.get(|| {
             let config = self.shared.config();
-            let host = self.read(&config);
-            page::render(&config, &host, &host.conditions)
+            page::of_host(&config, &self.read(&config), None)
         })
     }
 
@@ -91,6 +90,11 @@ impl Queries {
     }
 
     fn read(&self, config: &Arc<Config>) -> Overview {
+        self.scan(config).overview()
+    }
+
+    /// The facts about the host, with a recent poll of the engine.
+    pub fn scan<'c>(&self, config: &'c Arc<Config>) -> HostScan<'c> {
         let mut scan = HostScan::read(config, self.clock.now(), Some(self.shared.live()));
         let last_change = scan
             .status
@@ -99,7 +103,7 @@ impl Queries {
             .filter_map(|it| it.record.at.max(it.last_change().map(|entry| entry.last_at)))
             .max();
         scan.see(Ok(&self.engine.get(config, last_change)));
-        scan.overview()
+        scan
     }
 }
 

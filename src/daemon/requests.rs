@@ -104,13 +104,16 @@ pub fn handler(queries: Arc<Queries>, inbox: SyncSender<Message>) -> Arc<Control
                 }
                 ServiceCommand::Sync | ServiceCommand::Order(_) => Ok(()),
             };
-            stored.err().unwrap_or_else(|| forward(&inbox, command, caller))
+            stored.map_or_else(
+                |(why, problem)| why.because(problem),
+                |()| forward(&inbox, command, caller),
+            )
         }
     })
 }
 
 /// Hands a command to the main thread and waits for its reply.
-fn forward(inbox: &SyncSender<Message>, command: ControlCommand, caller: Caller) -> Reply {
+pub fn forward(inbox: &SyncSender<Message>, command: ControlCommand, caller: Caller) -> Reply {
     let (reply, answer) = sync_channel(1);
     let sent = inbox.try_send(Message::Control(ControlRequest { command, caller, reply }));
     let answer = sent.ok().and_then(|()| answer.recv_timeout(REPLY_TIMEOUT).ok());
@@ -165,7 +168,7 @@ mod tests {
             queries.counters().heartbeat_failures
         };
         let handler = super::handler(Arc::clone(&queries), sync_channel(1).0);
-        let health = || match handler(ControlCommand::Health, Caller { uid: 0 }) {
+        let health = || match handler(ControlCommand::Health, Caller::User(0)) {
             Reply::Health { since, why } => (since, why),
             other => panic!("{other:?}"),
         };

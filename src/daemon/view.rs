@@ -53,6 +53,8 @@ pub struct ActiveRun {
     pub service: String,
     /// The event that caused the run.
     pub trigger: Trigger,
+    /// Who has asked for it on a page, in words.
+    pub attribution: Option<String>,
     /// The handle that stops the run. Each check of it by the run is a sign of life.
     pub stop: Stop,
     /// The longest time without a sign of life: see [`silence_max`].
@@ -227,6 +229,7 @@ mod tests {
         let config = Arc::new(config::parse(text, path).unwrap().config);
         let mut view = View::initial(&config, path, clock.now());
         let active = |(at, silent): (usize, &Duration)| ActiveRun {
+            attribution: None,
             service: format!("s{at}"),
             trigger: Trigger::Schedule,
             stop: Stop::default(),

@@ -101,8 +101,8 @@ pub(super) fn send(alerts: &mut Vec<Alert>, post: &Post<'_>, config: &Config) ->
     let (expiry, mut result) = (expiry(config, now), Ok(()));
     for batch in due.chunks(if is_list { usize::MAX } else { 1 }) {
         let document = match is_list {
-            true => batch.iter().map(|alert| for_alertmanager(alert, expiry, now)).collect(),
-            false => for_pagerduty(&batch[0]),
+            true => batch.iter().map(|it| for_alertmanager(it, config, expiry, now)).collect(),
+            false => for_pagerduty(&batch[0], config),
         };
         match post.send(&Message::of(document)) {
             Ok(()) => alerts.retain_mut(|alert| {
@@ -166,7 +166,12 @@ fn expiry(config: &Config, now: DateTime<Utc>) -> DateTime<Utc> {
 }
 
 /// Alertmanager identifies an alert by its labels, so they hold nothing that changes.
-fn for_alertmanager(alert: &Alert, expiry: DateTime<Utc>, now: DateTime<Utc>) -> Value {
+fn for_alertmanager(
+    alert: &Alert,
+    config: &Config,
+    expiry: DateTime<Utc>,
+    now: DateTime<Utc>,
+) -> Value {
     let AlertId { host, instance, service, reason } = &alert.id;
     let mut labels =
         json!({ "alertname": reason, "job": "renew", "host": host, "service": service });
@@ -175,27 +180,40 @@ fn for_alertmanager(alert: &Alert, expiry: DateTime<Utc>, now: DateTime<Utc>) ->
     }
     let skew = if has_just_ended(alert, now) { USUAL_SKEW } else { SKEW_MAX };
     let end = if let AlertStage::Ended(at) = alert.stage { at.min(now - skew) } else { expiry };
-    json!({
+    let mut document = json!({
         "labels": labels,
         "annotations": { "summary": alert.summary, "description": alert.description },
         "startsAt": alert.since.min(end),
         "endsAt": end,
-    })
+    });
+    if let Some(url) = page_of(alert, config) {
+        document["generatorURL"] = json!(url);
+    }
+    document
 }
 
-fn for_pagerduty(alert: &Alert) -> Value {
+/// The page of the service of an alert. That of the host has no service of its name.
+fn page_of(alert: &Alert, config: &Config) -> Option<String> {
+    config.page_of(config.service(&alert.id.service).map(|it| it.name.as_str()))
+}
+
+fn for_pagerduty(alert: &Alert, config: &Config) -> Value {
     let AlertId { host, instance, service, reason } = &alert.id;
     let instance = instance.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
     let key = format!("{host}{instance}/{service}/{reason}");
     if !is_firing(alert) {
         return json!({ "event_action": "resolve", "dedup_key": key });
     }
-    json!({
+    let mut document = json!({
         "event_action": "trigger", "dedup_key": key,
         "payload": {
             "summary": alert.summary, "source": host, "component": service,
             "severity": alert.severity, "timestamp": alert.at,
             "custom_details": { "details": alert.description },
         },
-    })
+    });
+    if let Some(url) = page_of(alert, config) {
+        document["links"] = json!([{ "href": url, "text": "Open the page" }]);
+    }
+    document
 }

@@ -107,7 +107,7 @@ impl Notice {
     /// The message for a receiver that keeps no state. The others have modules of their own.
     pub fn message(&self) -> Message {
         let (title, text) = (self.title(), self.text());
-        let document = match self.receiver.kind {
+        let mut document = match self.receiver.kind {
             NotifyKind::Ntfy => json!({
                 "title": title, "message": text, "priority": self.by_level(2, 3, 4),
                 "tags": [self.by_level("information_source", "warning", "rotating_light")],
@@ -129,7 +129,15 @@ impl Notice {
             }
             _ => return Message { title, body: self.plain(), ..Message::of(Value::Null) },
         };
-        let EventLine { host, ts, seq, .. } = &self.line;
+        let EventLine { host, ts, seq, url, .. } = &self.line;
+        // A tap on the notice itself opens the page.
+        match (self.receiver.kind, url) {
+            (NotifyKind::Ntfy, Some(url)) => document["click"] = json!(url),
+            (NotifyKind::Gotify, Some(url)) => {
+                document["extras"] = json!({ "client::notification": { "click": { "url": url } } });
+            }
+            _ => {}
+        }
         Message {
             id: format!("renew-{}-{}-{seq}", escape(host), ts.timestamp_millis()),
             title,
@@ -218,10 +226,14 @@ impl Notice {
             ),
             None => blocks.extend(text.lines().map(|line| run(line, "Default"))),
         }
-        let card = json!({
+        let mut card = json!({
             "type": "AdaptiveCard", "version": "1.2", "body": blocks,
             "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         });
+        if let Some(url) = &self.line.url {
+            card["actions"] =
+                json!([{ "type": "Action.OpenUrl", "title": "Open the page", "url": url }]);
+        }
         let attachment =
             json!({ "contentType": "application/vnd.microsoft.card.adaptive", "content": card });
         json!({ "type": "message", "attachments": [attachment] })

@@ -91,6 +91,7 @@ pub(super) fn body(line: &EventLine, markup: Markup) -> Vec<Piece> {
         let pointer = format!("Details: `renew why {service}`");
         pieces.push(Piece::new(Role::Command, next_line(&pointer)));
     }
+    pieces.extend(line.url.iter().map(|url| Piece::new(Role::Command, format!("\nPage: {url}"))));
     pieces
 }
 
@@ -236,6 +237,7 @@ fn value_of(name: &str, line: &EventLine) -> Option<Vec<Piece>> {
         "detail" => return Some(message_pieces(&line.msg)),
         "remedy" => return Some(advice_pieces(&line.resolution)),
         "title" => title(line),
+        "url" => line.url.clone().unwrap_or_default(),
         "host" => line.host.clone(),
         "service" => line.service.clone().unwrap_or_default(),
         "event" => event,

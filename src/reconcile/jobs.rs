@@ -14,7 +14,7 @@ mod tending;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
-pub use on_request::run_now;
+pub use on_request::{run_now, start_now};
 use renew_base::problem::Problem;
 use renew_base::secrets::SecretScope;
 use renew_clients::connections::Clients;

@@ -5,6 +5,9 @@
 //! deployed and verified. Once a run has carried it out, the service has a *hold*: it ignores new
 //! commits until `renew follow`. `renew retry` also lifts the *quarantine*, which keeps a version
 //! that has failed from being tried again.
+//!
+//! An order from a page comes with what that page has shown (`seen`), and fails unless that still holds
+//! once it has the lock.
 
 pub mod accept;
 pub mod approve;
@@ -14,6 +17,7 @@ pub mod inspect;
 pub mod leave;
 pub mod move_state;
 pub mod outdated;
+pub mod output;
 pub mod push;
 pub mod snapshots;
 mod spared;
@@ -35,7 +39,7 @@ use renew_core::state::runs::running_change::RunningChange;
 use renew_core::state::runs::wanted_rollback;
 use renew_core::state::sites::KnownSites;
 use renew_core::state::{
-    Attempt, Delays, Hold, OrderStage, Record, Release, RollbackOrder, ServiceLock, StateDir,
+    Attempt, Delays, Hold, OrderStage, Record, Release, RollbackOrder, Seen, ServiceLock, StateDir,
     cancel_unbegun_restore, releases,
 };
 
@@ -44,8 +48,8 @@ use renew_core::state::{
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
-pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
-    let (state, lock) = lock_service(config, service)?;
+pub fn retry(config: &Config, service: &str, seen: Option<&Seen>) -> Result<bool, Problem> {
+    let (state, lock) = lock_service(config, service, seen)?;
     let before = state.record(service)?;
     let mut record = before.clone();
     reopen_attempts(&mut record);
@@ -62,8 +66,13 @@ pub fn retry(config: &Config, service: &str) -> Result<bool, Problem> {
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
-pub fn start(config: &Config, service: &str, now: DateTime<Utc>) -> Result<(), Problem> {
-    let (state, lock) = lock_service(config, service)?;
+pub fn start(
+    config: &Config,
+    service: &str,
+    seen: Option<&Seen>,
+    now: DateTime<Utc>,
+) -> Result<(), Problem> {
+    let (state, lock) = lock_service(config, service, seen)?;
     let record = state.record(service)?;
     let Look { boot, claimed, .. } = last_look(&record, now);
     let look = Some(Look { boot, at: now, claimed, ..Look::default() });
@@ -75,8 +84,12 @@ pub fn start(config: &Config, service: &str, now: DateTime<Utc>) -> Result<(), P
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
-pub fn follow(config: &Config, service: &str) -> Result<Option<Hold>, Problem> {
-    let (state, lock) = lock_service(config, service)?;
+pub fn follow(
+    config: &Config,
+    service: &str,
+    seen: Option<&Seen>,
+) -> Result<Option<Hold>, Problem> {
+    let (state, lock) = lock_service(config, service, seen)?;
     let mut record = state.record(service)?;
     let hold = end_hold(&mut record);
     if hold.is_some() {
@@ -93,14 +106,31 @@ fn end_hold(record: &mut Record) -> Option<Hold> {
 }
 
 /// Opens the state directory and locks a service, after moving the state of its former name.
-fn lock_service(config: &Config, service: &str) -> Result<(StateDir, ServiceLock), Problem> {
+///
+/// # Errors
+/// Fails if another run works on the service, or if that is no longer as it was `seen`.
+pub fn lock_service(
+    config: &Config,
+    service: &str,
+    seen: Option<&Seen>,
+) -> Result<(StateDir, ServiceLock), Problem> {
     let state = StateDir::at(&config.state_dir);
     state.prepare()?;
     if let Some(problem) = carry_over(config, &state).remove(service) {
         return Err(problem);
     }
-    let lock = state.lock_between_ticks(service)?;
+    let lock = lock_as_seen(&state, service, seen)?;
     Ok((state, lock))
+}
+
+fn lock_as_seen(
+    state: &StateDir,
+    service: &str,
+    seen: Option<&Seen>,
+) -> Result<ServiceLock, Problem> {
+    let lock = state.lock_between_ticks(service)?;
+    seen.map_or(Ok(()), |seen| seen.check(state, &lock, SystemClock::default().now()))?;
+    Ok(lock)
 }
 
 /// Like [`lock_service`], but a run that only waits gives way. Also returns the release that the
@@ -109,14 +139,19 @@ fn lock_for_rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
+    seen: Option<&Seen>,
 ) -> Result<(StateDir, ServiceLock, Option<u64>), Problem> {
+    // No page offers a rollback during a change, so such a run is not asked.
+    if seen.is_some() {
+        return lock_service(config, service, seen).map(|(state, lock)| (state, lock, release_id));
+    }
     let (state, clock) = (StateDir::at(&config.state_dir), SystemClock::default());
     let release_id = announce_rollback(config, service, release_id, clock.now());
     let locked = match wanted_rollback::is_posted(&state, service, clock.now()) {
         true => state
             .lock_within(service, wanted_rollback::LIFETIME, &clock, &Cancel::default())
             .map(|lock| (state.clone(), lock)),
-        false => lock_service(config, service),
+        false => lock_service(config, service, None),
     };
     wanted_rollback::clear(&state, service);
     locked.map(|(state, lock)| (state, lock, release_id))
@@ -204,9 +239,10 @@ pub fn rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
+    seen: Option<&Seen>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
-    let (state, lock, release_id) = lock_for_rollback(config, service, release_id)?;
+    let (state, lock, release_id) = lock_for_rollback(config, service, release_id, seen)?;
     let record = state.record(service)?;
     // The same rollback, without data, has begun already. The record has its release by then.
     if begun_order(&record, release_id).is_some_and(|order| order.copies.is_empty()) {
@@ -246,7 +282,10 @@ fn has_gone_back(record: &Record) -> bool {
 }
 
 /// Finds the given release, or else the one that a service goes back to by default.
-fn find_release(
+///
+/// # Errors
+/// Fails if it is not kept, or if the service has gone back already.
+pub fn find_release(
     state: &StateDir,
     service: &str,
     record: &Record,

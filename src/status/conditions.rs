@@ -10,6 +10,7 @@ mod of_stacks;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use super::condition_words::ConditionWords;
@@ -103,6 +104,17 @@ impl Conditions {
     /// Drops the warnings that the owner has acknowledged.
     pub fn silence(&mut self, is_acknowledged: impl Fn(&ConditionWords) -> bool) {
         self.0.retain(|it| it.urgency != Urgency::Warning || !is_acknowledged(it));
+    }
+
+    /// Keeps those of the named services. A problem of the host may tell of others, so only its key stays.
+    pub fn confine_to(&mut self, names: &BTreeSet<String>) {
+        self.0.retain(|it| {
+            it.service.as_ref().map_or(it.urgency != Urgency::Warning, |it| names.contains(it))
+        });
+        for Condition { words, .. } in self.0.iter_mut().filter(|it| it.service.is_none()) {
+            words.message = "the host has a problem that may concern your services".to_owned();
+            words.resolution = "somebody with access to all services sees more".to_owned();
+        }
     }
 
     /// Those with this urgency.

@@ -1,5 +1,6 @@
 //! Reads all that the views know of a host: no request, no lock, no write. Callers add a poll of the engine.
 
+use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
@@ -157,17 +158,29 @@ impl<'c> HostScan<'c> {
 
     /// Judges the facts.
     pub fn overview(self) -> Overview {
-        let HostScan { config, mut status, stored_problems, engine_error } = self;
+        let HostScan { config, status, stored_problems, engine_error } = self;
         let mut conditions = Conditions::of(&status, &stored_problems, engine_error.as_ref());
         conditions.silence(|it| config.acknowledges_key(it.service.as_deref(), &it.reason));
+        Overview::new(status, conditions)
+    }
+
+    /// The same for somebody who may know only of the named services.
+    pub fn overview_of_only(mut self, names: &BTreeSet<String>) -> Overview {
+        self.status.select(&Vec::from_iter(names.iter().cloned()));
+        let Overview { status, mut conditions } = self.overview();
+        conditions.confine_to(names);
+        Overview::new(status, conditions)
+    }
+}
+
+impl Overview {
+    fn new(mut status: HostStatus, conditions: Conditions) -> Overview {
         let words = |condition: &Condition| condition.words.clone();
         status.needs_human = conditions.needs_human().map(words).collect();
         status.warnings = conditions.with(Urgency::Warning).map(words).collect();
         Overview { status, conditions }
     }
-}
 
-impl Overview {
     /// That of a host whose configuration cannot be read.
     pub fn of_errors(problems: Vec<Problem>, at: DateTime<Utc>) -> Overview {
         let status = HostStatus { problems, at, ..HostStatus::default() };

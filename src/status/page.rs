@@ -1,9 +1,14 @@
-//! The status as one read-only HTML document. It is complete without its script, and refers to no
-//! other resource.
+//! The status as HTML: of the host, and for those who have logged in also of one service. A document is
+//! complete without its script, and refers to no other resource.
 
+mod aside;
+mod buttons;
 mod details;
 mod document;
+mod login;
 mod markup;
+mod orders;
+mod output;
 mod row;
 mod tone;
 
@@ -12,14 +17,22 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Local, Utc};
 
 use super::time::{ago, minute};
-use super::{ConditionWords, Conditions, HeadPart, HostStatus, Kind, Urgency};
-use markup::{Aside, commit, escape, in_the_past, link, with_code, with_commands, with_links};
+use super::{ConditionWords, Conditions, HeadPart, HostStatus, Kind, Overview, Urgency};
+use aside::Aside;
+use details::Place;
+use markup::{commit, escape, in_the_past, link, with_code, with_commands, with_links};
+use orders::Orders;
+use renew_base::problem::Problem;
 use renew_base::sys::env::hostname;
 use renew_core::config::Config;
 use renew_core::decide::version::is_releases;
+use renew_core::events::EventLine;
 use renew_core::state::outdated::{CountedReport, TagState};
 
-pub use document::security_policy;
+pub use buttons::{Button, Visit, Weight};
+pub use document::{Readers, security_policy};
+pub use login::{LoginTry, foreign, login, of_message};
+pub use output::of_output;
 
 /// The media type of the page.
 pub const CONTENT_TYPE: &str = "text/html; charset=utf-8";
@@ -29,23 +42,82 @@ const IN_ORDER_MAX: usize = 12;
 /// The most services that the card of those which do not work names.
 const FAILING_MAX: usize = 4;
 
-/// Renders the page. The lists of the `status` leave out some of `all` conditions.
-pub fn render(config: &Config, status: &HostStatus, all: &Conditions) -> String {
+/// Renders the page of the host.
+pub fn of_host(config: &Config, status: &Overview, visit: Option<&Visit<'_>>) -> String {
+    let all = &status.conditions;
     let (cards, host) = (Cards::of(status, all), escape(&hostname()));
-    let (headline, aside) =
-        (headline(config, status, all, &cards), Aside { config, conditions: all });
-    let mut main = format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
-    main += &conditions(config, "Needs a human", "bad", &cards.urgent, status.at);
-    main += &failing(&cards.failing);
+    let aside = Aside { config, conditions: all, visit };
+    let headline = headline(aside, status, &cards);
+    let mut main = visit.map(|visit| navigation(visit, "")).unwrap_or_default();
+    main += &format!("<header><small>renew on {host}</small><h1>{headline}</h1></header>\n");
+    main += &conditions(aside, "Needs a human", "bad", &cards.urgent, status.at);
+    main += &failing(aside, &cards.failing);
     main += &head(aside, status);
     main += "<h2>Services</h2>\n";
-    main += &services(aside, status);
-    let asking = Vec::from_iter(all.with(Urgency::Decision).map(|it| &it.words));
-    main += &conditions(config, "Waits for your approval", "wait", &asking, status.at);
-    main += &conditions(config, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
-    main.extend(status.outdated().map(|it| newer_tags(&it, status.at)));
-    main += &footer(status);
-    document::refreshing(&format!("{host}: {headline}"), &main)
+    main += &services(aside, status, Place::AmongOthers);
+    main += row::LEGEND;
+    main += &approvals(aside, status.at);
+    main += &lesser_news(aside, status);
+    let readers = if visit.is_some() { Readers::LoggedIn } else { Readers::Anybody };
+    document::refreshing(readers, &format!("{host}: {headline}"), &main, "")
+}
+
+/// Renders the page of one service. The `status` has no other, and the `lines` are its events.
+pub fn of_service(
+    config: &Config,
+    status: &Overview,
+    visit: &Visit<'_>,
+    service: &str,
+    lines: Result<&[EventLine], &Problem>,
+) -> String {
+    let all = &status.conditions;
+    let (cards, host, name) = (Cards::of(status, all), escape(&hostname()), escape(service));
+    let aside = Aside { config, conditions: all, visit: Some(visit) };
+    let orders = status.services.first().zip(lines.ok());
+    let orders = orders.map(|(stored, lines)| Orders { status, stored, lines });
+    let mut main =
+        navigation(visit, "<a href=\"/\">All services</a><a href=\"#output\">Output</a>");
+    main += &format!("<header><small>renew on {host}</small><h1>{name}</h1></header>\n");
+    main.extend(orders.as_ref().map(Orders::latest));
+    main += &conditions(aside, "Needs a human", "bad", &cards.urgent, status.at);
+    main += &failing(aside, &cards.failing);
+    main += &approvals(aside, status.at);
+    main += "<h2>State and history</h2>\n";
+    main += &services(aside, status, Place::OwnPage);
+    if visit.person.may_act_on(service) {
+        let none = "<p><small>The buttons return once the run at work has ended.</small></p>";
+        let buttons = Some(visit.all()).filter(|it| !it.is_empty());
+        main += &format!("<h2 id=\"actions\">Actions</h2>\n{}", buttons.as_deref().unwrap_or(none));
+    }
+    main.extend(orders.as_ref().map(Orders::list));
+    main.extend(
+        lines.err().map(|it| format!("<p>The orders are not known: {}</p>", escape(&it.message))),
+    );
+    main += &lesser_news(aside, status);
+    let refusal = "<article id=\"refusal\" class=\"bad\" role=\"alert\" hidden></article>\n";
+    let below = output::place(service) + refusal;
+    document::refreshing(Readers::LoggedIn, &format!("{host}: {name}"), &main, &below)
+}
+
+/// The `links`, and the way out.
+fn navigation(visit: &Visit<'_>, links: &str) -> String {
+    let name = escape(&visit.person.name);
+    format!(
+        "<nav>{links}<form method=\"post\" action=\"/logout\"><button>Log out {name}</button></form></nav>\n"
+    )
+}
+
+fn approvals(aside: Aside<'_>, now: DateTime<Utc>) -> String {
+    let asking = Vec::from_iter(aside.conditions.with(Urgency::Decision).map(|it| &it.words));
+    conditions(aside, "Waits for your approval", "wait", &asking, now)
+}
+
+/// The warnings, the newer tags and the footer.
+fn lesser_news(aside: Aside<'_>, status: &HostStatus) -> String {
+    let mut html =
+        conditions(aside, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
+    html.extend(status.outdated().map(|it| newer_tags(&it, status.at)));
+    html + &footer(aside, status)
 }
 
 /// What stands above the services. A failure that was undone is only a line in its row.
@@ -76,13 +148,13 @@ fn is_deployed(status: &HostStatus, condition: &ConditionWords) -> bool {
 }
 
 /// One card for all services that do not work.
-fn failing(items: &[&ConditionWords]) -> String {
+fn failing(aside: Aside<'_>, items: &[&ConditionWords]) -> String {
     if items.is_empty() {
         return String::new();
     }
     let mut html = String::new();
     for item in items.iter().take(FAILING_MAX) {
-        let name = escape(item.service.as_deref().unwrap_or_default());
+        let name = aside.name(item.service.as_deref().unwrap_or_default());
         html += &format!("<p><b>{name}</b>: {}</p>", escape(&item.message));
     }
     let more = items.len().checked_sub(FAILING_MAX).filter(|more| *more > 0);
@@ -97,7 +169,9 @@ const SUBJECT_CHARS_MAX: usize = 80;
 fn head(aside: Aside<'_>, status: &HostStatus) -> String {
     let answer = status.answer();
     let mut html = format!("<article id=\"head\" class=\"{}\">", tone::of_commit(answer.result));
-    if let Some(HeadPart { commit: id, subject, author, at, url }) = status.head_part() {
+    if let Some(HeadPart { commit: id, subject, author, at, url }) =
+        status.head_part().filter(|_| aside.shows_host())
+    {
         let age = at.map(|at| format!(", {}", ago(at, status.at))).unwrap_or_default();
         let branch = if status.pushed.is_some() { "a push" } else { &aside.config.repo.branch };
         let origin = escape(&format!("{author}{age}, in {branch}"));
@@ -112,14 +186,14 @@ fn head(aside: Aside<'_>, status: &HostStatus) -> String {
     let message =
         aside.html(&if is_undone { in_the_past(&answer.message) } else { answer.message });
     html += &format!("<p><strong>{}</strong> {message}</p>", answer.result);
-    if let Some(push) = &status.pushed {
+    if let Some(push) = status.pushed.as_ref().filter(|_| aside.shows_host()) {
         let text = format!("The target is {} ({}).", push.message, ago(push.at, status.at));
         html += &format!("<p>{}</p>", with_code(&text));
     }
     html + "</article>\n"
 }
 
-fn services(aside: Aside<'_>, status: &HostStatus) -> String {
+fn services(aside: Aside<'_>, status: &HostStatus, place: Place) -> String {
     let mut all = Vec::from_iter(&status.services);
     if all.len() > IN_ORDER_MAX {
         all.sort_by_cached_key(|it| {
@@ -131,14 +205,17 @@ fn services(aside: Aside<'_>, status: &HostStatus) -> String {
         let Some(service) = aside.config.service(&stored.name) else { continue };
         let service = service.with_settings(&stored.record.settings.latest);
         let (name, row) = (escape(&stored.name), row::summary(aside, stored));
-        let details = details::list(aside, &service, status, stored);
-        html += &format!("<details id=\"service-{name}\">{row}\n<dl>{details}</dl></details>\n");
+        let details = details::list(aside, &service, status, stored, place);
+        let open = if place == Place::OwnPage { " open" } else { "" };
+        html +=
+            &format!("<details id=\"service-{name}\"{open}>{row}\n<dl>{details}</dl></details>\n");
     }
-    html + row::LEGEND
+    html
 }
 
 /// Counts the services that are well, and names the gravest thing.
-fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Cards<'_>) -> String {
+fn headline(aside: Aside<'_>, status: &HostStatus, cards: &Cards<'_>) -> String {
+    let Aside { config, conditions: all, visit } = aside;
     let answers = || status.services.iter().map(|stored| &stored.answers);
     let good = answers().filter(|it| it.is_green()).count();
     let deploying = answers().filter(|it| it.is_deploying()).count();
@@ -147,7 +224,8 @@ fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Card
     let went_back =
         BTreeSet::from_iter(all.with(Urgency::CanWait).flat_map(|it| &it.words.service));
     let is_unknown = all.with(Urgency::Shown).any(|it| it.kind == Kind::UnknownHealth);
-    let total = config.here().count();
+    let is_shown = |name: &str| visit.is_none_or(|visit| visit.person.services.has(name));
+    let total = config.here().filter(|it| is_shown(it.name.as_str())).count();
     let services = if total == 1 { "service" } else { "services" };
     let needs = match (urgent, cards.failing.len(), deploying, later) {
         (1, ..) => "1 thing needs you".to_owned(),
@@ -167,7 +245,7 @@ fn headline(config: &Config, status: &HostStatus, all: &Conditions, cards: &Card
 }
 
 fn conditions(
-    config: &Config,
+    aside: Aside<'_>,
     heading: &str,
     class: &str,
     items: &[&ConditionWords],
@@ -178,15 +256,16 @@ fn conditions(
     }
     let mut html = format!("<h2>{heading}</h2>\n");
     for item in items {
-        let subject = escape(item.service.as_deref().unwrap_or("renew"));
+        let subject = item.service.as_deref().map_or("renew".to_owned(), |it| aside.name(it));
         let since = item.since.map(|at| format!(", {}", ago(at, now))).unwrap_or_default();
         html += &format!(
             "<article class=\"{class}\"><p><b>{subject}</b> <small>{}{since}</small></p>",
             escape(&item.reason)
         );
         for text in [&item.message].into_iter().chain(&item.meanwhile).chain([&item.resolution]) {
-            html += &format!("<p>{}</p>", with_links(&with_commands(config, text)));
+            html += &format!("<p>{}</p>", with_links(&with_commands(aside.config, text)));
         }
+        html += &aside.buttons(&format!("{} {}", item.message, item.resolution));
         html += "</article>\n";
     }
     html
@@ -210,9 +289,9 @@ fn newer_tags(CountedReport { report, counts }: &CountedReport, now: DateTime<Ut
     )
 }
 
-fn footer(status: &HostStatus) -> String {
+fn footer(aside: Aside<'_>, status: &HostStatus) -> String {
     let mut lines = Vec::new();
-    if let Some(live) = &status.live {
+    if let Some(live) = status.live.as_ref().filter(|_| aside.shows_host()) {
         let state =
             if live.config.rejected_since.is_some() { "does not load" } else { "is loaded" };
         let (version, since, path) = (&live.version, minute(live.since), &live.config.path);

@@ -28,6 +28,7 @@ use renew_core::state::history::{
 use renew_core::state::jobs::{Job, Jobs};
 use renew_core::state::record::approvals::ApprovalRequest;
 use renew_core::state::record::consent::ConsentRequest;
+use renew_core::state::record::stops::Stop;
 use renew_core::state::repository::head::Head;
 use renew_core::state::runs::last_run::LastRun;
 use renew_core::state::runs::running_build::RunningBuild;
@@ -201,6 +202,11 @@ fn with_since(problem: &StoredProblem, since: DateTime<Utc>) -> ProblemSince {
 }
 
 impl ServiceStatus {
+    /// The stops on purpose that the engine shows, or else those that the last run has found.
+    pub fn stops(&self) -> &[Stop] {
+        self.answers.sight.as_ref().map_or(self.record.stops(), |sight| &sight.stops)
+    }
+
     /// Reads the state files of a service. Fails if one is unreadable or too new.
     pub(super) fn read(
         state: &StateDir,

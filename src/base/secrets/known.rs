@@ -132,6 +132,14 @@ pub fn hide_in_output(output: &str) -> String {
     hide_in_output_by(&known().for_this_thread(), output)
 }
 
+/// A copy of the secrets of this thread's run and of the process. A long text can be searched with it
+/// while runs go on hiding theirs.
+pub fn copy_of_known() -> Secrets {
+    let mut copy = Secrets::default();
+    known().for_this_thread().into_iter().for_each(|set| copy.join(set.clone()));
+    copy
+}
+
 /// Hides the secrets of all runs in a log line, since its thread may serve several runs.
 pub fn hide_in_log(line: &str) -> String {
     let known = known();

@@ -11,8 +11,8 @@ mod set;
 mod setting;
 
 pub use address::hide_credentials;
-pub use known::may_show;
 pub use known::{RunSecrets, SecretScope, hide, hide_in_log, hide_in_output, know, known_in};
+pub use known::{copy_of_known, may_show};
 pub use set::Secrets;
 pub use setting::{is_reference, names_secret};
 

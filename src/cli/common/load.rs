@@ -58,6 +58,22 @@ impl UsableConfig {
     }
 }
 
+/// Calls `change` with the configuration. A broken file is only a warning as long as there is a
+/// last good copy.
+///
+/// # Errors
+/// Fails without a configuration, or if `change` does.
+pub fn with_config<T>(
+    file: Option<&ConfigFile>,
+    change: impl FnOnce(&UsableConfig) -> Result<T, Problem>,
+) -> Result<T, Vec<Problem>> {
+    let usable = load(file)?;
+    for problem in &usable.file_errors {
+        log::warn!("{problem}");
+    }
+    change(&usable).map_err(|problem| vec![problem])
+}
+
 /// The services of this host that are among `names`, or all of them if `names` is empty.
 pub fn selected<'c>(config: &'c Config, names: &[String]) -> Vec<&'c Service> {
     let named = |service: &Service| names.iter().any(|name| name == service.name.as_str());

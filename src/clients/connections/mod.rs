@@ -134,6 +134,8 @@ pub struct Clients<'a> {
     pub urgency: Urgency,
     /// The public name of the trigger of this pass.
     pub trigger: &'static str,
+    /// The order from a page that this pass follows, in words.
+    pub order: Option<String>,
     /// The id under which this pass publishes its events.
     pub run: String,
     /// The facts that this pass takes from other runs.
@@ -190,6 +192,7 @@ impl<'a> Clients<'a> {
             cancel: stop.cancel().clone(),
             stop,
             trigger: "sync",
+            order: None,
             run: format!("{}-p{}", clock.now().format("%Y%m%dT%H%M%SZ"), std::process::id()),
             round: Sharing::default(),
             doorbell: None,

@@ -90,6 +90,11 @@ impl Config {
         services
     }
 
+    /// The address of the page of a service, or else of the host, if there are pages with a login.
+    pub fn page_of(&self, service: Option<&str>) -> Option<String> {
+        Some(self.web.as_ref()?.url.page_of(service))
+    }
+
     /// The service of this name, if it is meant for this host.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use discover::Discovery;
 use json::Node;
 use read::{Found, Reader};
 use sections::stack::Mark;
-use sections::{acknowledge, host, listen, push, self_update, service};
+use sections::{acknowledge, host, listen, push, self_update, service, web};
 use value::choice::OnRemoved;
 use value::folder_pattern::FolderPattern;
 use value::{ValueError, path};
@@ -43,6 +43,7 @@ pub use sections::service::VariableFile;
 pub use sections::service::{ByCommit, Health, Service};
 pub use sections::stack::may_be_folder;
 pub use sections::verify::Check;
+pub use sections::web::{PublicUrl, Web};
 pub use value::choice::{
     Heal, ImageCheck, LogFormat, Mode, NotifyKind, NotifyOn, OnFailure, PushFollow, UpdateChannel,
     UpdateMethod, UpdateMode,
@@ -107,6 +108,8 @@ pub struct Config {
     pub control_socket: PathBuf,
     /// The listener for the webhook, the metrics and the page.
     pub listen: Option<Listen>,
+    /// The pages with a login.
+    pub web: Option<Web>,
     /// Receivers of notifications.
     pub notify: Vec<Notify>,
     /// The dead man's switch.
@@ -276,6 +279,7 @@ fn read_document(
         docker: host::read_docker(&mut reader, &dir),
         control_socket: host::read_socket(&mut reader, &dir, &state_dir, state_place.as_ref()),
         listen: listen::read(&mut reader, &dir),
+        web: web::read(&mut reader),
         notify: notify::read(&mut reader, &dir),
         heartbeat: host::read_heartbeat(&mut reader),
         retention: host::read_retention(&mut reader),

@@ -13,3 +13,4 @@ pub(super) mod service;
 pub(super) mod snapshot;
 pub(super) mod stack;
 pub(super) mod verify;
+pub(super) mod web;

@@ -125,6 +125,8 @@ pub struct RunEvent<'a> {
 pub struct RunDetails<'a> {
     /// The lock, which the history needs to be written.
     pub lock: &'a ServiceLock,
+    /// The order from a page that the run follows, as in `retry, asked by ann`.
+    pub order: Option<&'a str>,
     /// The lasting result, with the pending changes.
     pub status: RunStatus,
     /// The current release and the build times of its images, if the run acted or adopted.

@@ -40,6 +40,9 @@ pub struct EventLine {
     pub instance: Option<String>,
     /// The service; `None` if it is about the host.
     pub service: Option<String>,
+    /// The [page](web.md) of that service or of the host, if `web.url` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
     /// Advice for the operator.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub resolution: String,
@@ -99,6 +102,7 @@ impl EventLine {
             host: host.to_owned(),
             instance: config.instance.clone(),
             service: None,
+            url: config.page_of(None),
             resolution: String::new(),
             since: None,
             closes: None,
@@ -200,7 +204,7 @@ named_enum! {
         Attempted = "attempted",
         /// A run that was requested on the control socket ended; `run` is the id from the answer.
         RunEnded = "run_ended",
-        /// A command; `reason` is its verb, such as `pause` or `push`. For [`renew push`](push.md), `msg`
+        /// A command; `reason` is its verb, such as `pause` or `push`. For [`renew push`](push.md) and a [button](web.md#buttons), `msg`
         /// names the operator and there is no `uid`.
         Operator = "operator",
         /// A notice was given up.

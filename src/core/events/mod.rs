@@ -27,7 +27,7 @@ pub use stream::{
     has_pause, own_problems, publish_checks, publish_disks, publish_jobs, publish_sites,
     publish_stops,
 };
-pub use stream::{open_problems, publish, read_after, subscribe, totals};
+pub use stream::{open_problems, publish, read_after, recent_of, subscribe, totals};
 pub use title::{Deed, Serving};
 pub use transitions::Novelty;
 pub use transitions::watched::{Checks, SiteGroup};

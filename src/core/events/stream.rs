@@ -129,16 +129,25 @@ pub fn read_after(
     Ok(lines.iter().filter_map(|line| serde_json::from_slice(line).ok()).collect())
 }
 
+/// The lines of a service among the recent ones of the host, the oldest first.
+///
+/// # Errors
+/// As [`read_after`].
+pub fn recent_of(state: &StateDir, service: &str) -> Result<Vec<EventLine>, Problem> {
+    /// More lines than a host writes during one change.
+    const LINES: usize = 2000;
+    let mut lines = read_after(state, None, LINES)?;
+    lines.retain(|line| line.service.as_deref() == Some(service));
+    Ok(lines)
+}
+
 /// Returns true if somebody has paused a service `since` a recent time.
 ///
 /// # Errors
 /// As [`read_after`].
 pub fn has_pause(state: &StateDir, service: &str, since: DateTime<Utc>) -> Result<bool, Problem> {
-    /// More lines than a host writes during one change.
-    const LINES: usize = 2000;
-    let mut lines = read_after(state, None, LINES)?;
-    lines.retain(|line| line.is(EventName::Operator) && line.service.as_deref() == Some(service));
-    Ok(lines.iter().any(|line| line.reason == PAUSE && line.ts >= since))
+    let is_pause = |line: &EventLine| line.is(EventName::Operator) && line.reason == PAUSE;
+    Ok(recent_of(state, service)?.iter().any(|line| is_pause(line) && line.ts >= since))
 }
 
 /// The counters over all events of a state directory. Retention does not lower them.

@@ -187,6 +187,12 @@ impl<'a> News<'a> {
                 line.title =
                     line.title.take().or_else(|| title::of_problem(*name, serving, run.change));
             }
+            // A change has it among its causes.
+            if let Some(order) =
+                run.details.and_then(|it| it.order).filter(|_| line.change.is_none())
+            {
+                line.msg += &format!(" (after {order})");
+            }
             line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
         }
         // Only a run that has observed the containers gets as far as the tags.
@@ -453,6 +459,7 @@ impl<'a> News<'a> {
         EventLine {
             run: run.map(str::to_owned),
             service: service.map(str::to_owned),
+            url: config.page_of(service),
             ..EventLine::new(name, message, config, host, now)
         }
     }

@@ -1,6 +1,7 @@
 //! The state that survives a restart: a record and a lock per service, and smaller files with one
 //! module each. Files are replaced atomically; a `Lock` parameter proves the right to write.
 
+pub mod access;
 pub mod cache;
 pub mod containers;
 pub mod events;
@@ -16,6 +17,7 @@ pub mod record;
 pub mod releases;
 pub mod repository;
 pub mod runs;
+mod seen;
 pub mod self_update;
 pub mod sites;
 pub mod snapshots;
@@ -42,6 +44,7 @@ pub use record::projects::{Listened, ProjectRecord, Projects, ServiceRecord, Unl
 pub use record::quarantine::{Forward, Hold, Probation, Quarantine, Quarantines};
 pub use releases::Release;
 pub use repository::local_work::SavedWorkEntry;
+pub use seen::Seen;
 pub use snapshots::{CopyStage, DataCopy, DataRecord};
 pub use storage::dir::{STACKS_MAX, StateDir};
 pub use storage::locks::{JobsLock, ServiceLock};

@@ -202,7 +202,7 @@ fn rollback(
         pushed::save_run(&state, &run).map_err(refuse)?;
         wait_until_idle(host, &service)?;
         let release =
-            renew_reconcile::rollback(&config, &service, to, run.since).map_err(refuse)?;
+            renew_reconcile::rollback(&config, &service, to, None, run.since).map_err(refuse)?;
         host.audit(operator, &run, &format!("to release {}", release.id));
         permit.start().map_err(refuse)?;
     }
@@ -217,7 +217,7 @@ fn follow(host: &Arc<PushHost>, operator: &Operator, request: &mut OpenRequest<'
     if let Some(permit) = host.admit(&run)? {
         wait_until_idle(host, &service)?;
         // Ending a hold twice does no harm, so this run is recorded only with its answer.
-        let hold = renew_reconcile::follow(&config, &service).map_err(refuse)?;
+        let hold = renew_reconcile::follow(&config, &service, None).map_err(refuse)?;
         host.audit(operator, &run, if hold.is_some() { "the hold has ended" } else { "no hold" });
         permit.start().map_err(refuse)?;
     }

@@ -78,6 +78,20 @@ pub fn run_now(
     }
 }
 
+/// Starts the job `name`, and leaves it to whoever tends the jobs.
+///
+/// # Errors
+/// Fails if there is no such job, or if it has to wait.
+pub fn start_now(
+    clients: &Clients<'_>,
+    config: &Config,
+    service: &Service,
+    name: &str,
+) -> Result<(), Problem> {
+    let _secrets = SecretScope::open();
+    start(clients, config, service, name).map(drop).map_err(Problem::without_secrets)
+}
+
 /// The run in the container `id`, once this process or another has judged it.
 fn result(
     state: &StateDir,

@@ -9,13 +9,17 @@ use renew_clients::docker::engine::{Container, LogTail};
 use renew_core::state::history::{ContainerEvidence, last_lines};
 
 /// Length of the output that is searched for lines: a container may write megabytes in one line.
-const TAIL_BYTES_MAX: usize = 256 << 10;
+pub const TAIL_BYTES_MAX: usize = 256 << 10;
 
 /// Turns the end of a container's log, and the output of its last health check, into evidence that
 /// is safe to store and show.
 pub fn evidence(container: &Container, log: &LogTail) -> ContainerEvidence {
     know_variables(log);
-    let output = safe_lines(&log.output);
+    with_output(container, log, safe_lines(&log.output))
+}
+
+/// The same with other lines of `output`, which are safe to show already.
+pub fn with_output(container: &Container, log: &LogTail, output: Vec<String>) -> ContainerEvidence {
     // If there is no output to show, say why.
     let silent = match &log.unreadable_driver {
         Some(driver) => Some(format!("its log driver ({driver}) keeps nothing that can be read")),
@@ -44,14 +48,19 @@ pub fn know_variables(log: &LogTail) {
 
 /// The last lines of a text, fit to be shown. Secrets are hidden before a line is shortened.
 fn safe_lines(text: &str) -> Vec<String> {
-    let text = secrets::hide_in_output(&uncoloured(end_of(text)));
-    last_lines(&text, |line| one_line(&line.replace('\t', " ")))
+    let text = secrets::hide_in_output(&uncoloured(end_of(text, TAIL_BYTES_MAX)));
+    last_lines(&text, printable)
 }
 
-/// Returns at most the last `TAIL_BYTES_MAX` bytes of a text. If that cuts a line, the cut line is
+/// A line without control characters.
+pub fn printable(line: &str) -> String {
+    one_line(&line.replace('\t', " "))
+}
+
+/// Returns at most the last `bytes_max` bytes of a text. If that cuts a line, the cut line is
 /// dropped, unless it is the only one.
-fn end_of(text: &str) -> &str {
-    let start = text.ceil_char_boundary(text.len().saturating_sub(TAIL_BYTES_MAX));
+pub fn end_of(text: &str, bytes_max: usize) -> &str {
+    let start = text.ceil_char_boundary(text.len().saturating_sub(bytes_max));
     let end = &text[start..];
     if start == 0 { end } else { end.split_once('\n').map_or(end, |(_, lines)| lines) }
 }

@@ -3,25 +3,28 @@
 //!
 //! The command plans the service to find its present refusals, and stores their
 //! fingerprints in the record. So it accepts exactly these, and no other refusal that a later
-//! commit causes.
+//! commit causes. A page accepts less: only what it has shown, and nothing that needs a shell.
 
 use std::sync::Arc;
 
-use super::spared;
+use super::{lock_as_seen, spared};
 use crate::context::Context;
+use crate::observe::Observation;
 use crate::pass::{PassRequest, with_preview_context};
 use crate::run::resolve_only;
 use crate::run::scope::RunScope;
-use crate::run::targets::consent::unplanned_refusals;
+use crate::run::targets::consent::{open_refusals, stake_of, unplanned_refusals};
 use crate::run::targets::files::written_files;
-use crate::run::targets::networks;
+use crate::run::targets::{Target, networks};
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::{self, hide};
 use renew_clients::connections::Clients;
 use renew_core::config::Service;
 use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey, refusals, wanted};
+use renew_core::state::record::consent::OpenRefusal;
 use renew_core::state::repository::commits;
 use renew_core::state::sites::{KnownSite, KnownSites};
+use renew_core::state::{Record, Seen};
 use renew_stacks::stack::containment::not_allowed;
 
 /// The accepted refusals of one service.
@@ -55,6 +58,7 @@ pub fn accept(
     clients: &Clients<'_>,
     request: &PassRequest<'_>,
     service: &Service,
+    seen: Option<&Seen>,
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
     let accepted = with_preview_context(clients, request, |cx, fetch_error| {
@@ -63,6 +67,9 @@ pub fn accept(
         if let Some(refused) =
             cx.worktree.choice.refused.as_ref().filter(|it| it.cause == Cause::BranchMovedBack)
         {
+            if seen.is_some() {
+                return Err(refused.clone());
+            }
             commits::forget_restore(&cx.state)?;
             return Ok(Accepted { now: vec![branch_refusal(refused)], ..Accepted::default() });
         }
@@ -72,7 +79,7 @@ pub fn accept(
             log::warn!("{problem}");
         }
         cx.state.prepare()?;
-        store(cx, service)
+        store(cx, service, seen)
     });
     accepted.flatten().map(Accepted::without_secrets).map_err(Problem::without_secrets)
 }
@@ -97,8 +104,8 @@ fn branch_refusal(refused: &Problem) -> Refusal {
 /// # Errors
 /// Fails if no plan can be made, another run has the lock, or the state cannot be written. Fails
 /// with `not_allowed` if the only refusals are of a kind that cannot be accepted.
-fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
-    let lock = cx.state.lock_between_ticks(service.name.as_str())?;
+fn store(cx: &Context<'_>, service: &Service, seen: Option<&Seen>) -> Result<Accepted, Problem> {
+    let lock = lock_as_seen(&cx.state, service.name.as_str(), seen)?;
     let scope = RunScope::preview(cx, service);
     let (mut target, mut record) = resolve_only(scope)?;
     // The commit does not resolve, and the stacks are only those of an earlier run.
@@ -107,19 +114,77 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     }
     let service = Arc::clone(&target.service);
     let mut observation = target.observe(scope.with(&service), &record, &[].into())?;
+    let open = open_refusals(scope.with(&service), &target, &observation, &record.accepted);
+    // The commit may be newer than the one that the last run has refused.
+    if seen.is_some()
+        && (!is_same(&open, &record.consent.open) || open.iter().any(|it| it.needs_shell))
+    {
+        return Err(Seen::outdated(service.name.as_str()));
+    }
     // A person stops a container to move its data, and accepts the move before the start.
     observation.observed.stopped.clear();
+    let shown = seen.map(|_| &open[..]);
+    let mut refusals = in_the_way(scope, &target, &observation, &record, shown)?;
+    refusals.iter_mut().for_each(|refusal| target.add_facts_to(&mut refusal.description));
+    // Privileges that the configuration forbids cannot be accepted. They are an error if there is
+    // nothing else, and otherwise a warning.
+    let (forbidden, refusals): (Vec<Refusal>, Vec<Refusal>) =
+        refusals.into_iter().partition(|refusal| refusal.kind == RefusalKind::NotAllowed);
+    let keys = forbidden.iter().flat_map(|refusal| {
+        refusal.services.iter().map(move |name| ServiceKey::new(&refusal.project, name))
+    });
+    match not_allowed(&target.desired, keys) {
+        Some(problem) if refusals.is_empty() => return Err(problem),
+        Some(problem) => log::warn!("{problem}"),
+        None => {}
+    }
+    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
+        log::warn!("this cannot be accepted: {problem}");
+    }
+    let (before, now): (Vec<Refusal>, Vec<Refusal>) =
+        refusals.into_iter().partition(|refusal| record.accepted.contains(&refusal.fingerprint));
+    record.accepted.extend(now.iter().map(|refusal| refusal.fingerprint.clone()));
+    let now = [now, spared::release(&target, &observation, &mut record)].concat();
+    // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
+    // back anything that is accepted.
+    record.consent.end();
+    record.consent.request = None;
+    record.consent.open.clear();
+    cx.state.store(&lock, &record)?;
+    Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
+}
+
+fn is_same(one: &[OpenRefusal], other: &[OpenRefusal]) -> bool {
+    one.iter().map(|it| &it.stake).eq(other.iter().map(|it| &it.stake))
+}
+
+/// The refusals that the command is about. For a page they are those that it has `shown`, beside the
+/// containers and networks that it lists as differing from git.
+fn in_the_way(
+    scope: RunScope<'_>,
+    target: &Target,
+    observation: &Observation,
+    record: &Record,
+    shown: Option<&[OpenRefusal]>,
+) -> Result<Vec<Refusal>, Problem> {
     // What could be refused includes overwriting a tracked file which a container has written.
     let memory = target.stacks.memory(&observation.record);
     let wanted_changes = wanted(&target.desired, &memory, &observation.observed);
     let mut refusals = refusals(&target.desired, &memory, &observation.observed);
-    refusals.extend(unplanned_refusals(scope, &target));
-    refusals.extend(written_files::of_order(scope, &target, &record)?);
+    refusals.extend(unplanned_refusals(scope, target));
+    refusals.extend(written_files::of_order(scope, target, record)?);
     // A rollback may have left a change of a network undone, which the record does not show.
     let left = wanted_changes
         .iter()
-        .filter_map(|it| networks::left_behind(&target.desired, &observation, &it.key()));
+        .filter_map(|it| networks::left_behind(&target.desired, observation, &it.key()));
     let left_networks = Vec::from_iter(left);
+    if let Some(shown) = shown {
+        refusals.retain(|it| {
+            shown.iter().any(|open| open.stake == stake_of(it))
+                || shown.is_empty() && it.kind == RefusalKind::MadeOtherwise
+                || left_networks.contains(it)
+        });
+    }
     // Only a refusal that stands in the way of one of these changes is accepted, with three
     // exceptions. The first two are a project that belongs to another directory, and a written
     // file.
@@ -145,32 +210,7 @@ fn store(cx: &Context<'_>, service: &Service) -> Result<Accepted, Problem> {
     refusals.retain(|refusal| {
         applies(refusal) || nothing_applies && refusal.kind == RefusalKind::MadeOtherwise
     });
-    refusals.iter_mut().for_each(|refusal| target.add_facts_to(&mut refusal.description));
-    // Privileges that the configuration forbids cannot be accepted. They are an error if there is
-    // nothing else, and otherwise a warning.
-    let (forbidden, refusals): (Vec<Refusal>, Vec<Refusal>) =
-        refusals.into_iter().partition(|refusal| refusal.kind == RefusalKind::NotAllowed);
-    let keys = forbidden.iter().flat_map(|refusal| {
-        refusal.services.iter().map(move |name| ServiceKey::new(&refusal.project, name))
-    });
-    match not_allowed(&target.desired, keys) {
-        Some(problem) if refusals.is_empty() => return Err(problem),
-        Some(problem) => log::warn!("{problem}"),
-        None => {}
-    }
-    for problem in target.stacks.list.iter().filter_map(|stack| stack.encrypted()) {
-        log::warn!("this cannot be accepted: {problem}");
-    }
-    let (before, now): (Vec<Refusal>, Vec<Refusal>) =
-        refusals.into_iter().partition(|refusal| record.accepted.contains(&refusal.fingerprint));
-    record.accepted.extend(now.iter().map(|refusal| refusal.fingerprint.clone()));
-    let now = [now, spared::release(&target, &observation, &mut record)].concat();
-    // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
-    // back anything that is accepted.
-    record.consent.end();
-    record.consent.request = None;
-    cx.state.store(&lock, &record)?;
-    Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
+    Ok(refusals)
 }
 
 /// Forgets that the lost sites of a service have ever answered, and returns their names.

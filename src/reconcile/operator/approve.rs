@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use super::lock_as_seen;
 use crate::context::Context;
 use crate::pass::{PassRequest, with_preview_context};
 use crate::run::resolve_only;
@@ -16,6 +17,7 @@ use renew_base::secrets;
 use renew_base::text::sanitize::one_line;
 use renew_clients::connections::Clients;
 use renew_core::config::Service;
+use renew_core::state::Seen;
 use renew_core::state::record::approvals::{ApprovalRequest, Approved};
 
 /// Approves the change that waits, and returns it. Without an `id`, the change is meant that the
@@ -30,6 +32,7 @@ pub fn approve(
     service: &Service,
     id: Option<&str>,
     approver: &str,
+    seen: Option<&Seen>,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let _run = secrets::SecretScope::open();
     let approved = with_preview_context(clients, request, |cx, fetch_error| {
@@ -37,7 +40,7 @@ pub fn approve(
         // harm if the remote has a newer one.
         cx.report(fetch_error).problems.iter().for_each(|problem| log::warn!("{problem}"));
         cx.state.prepare()?;
-        store(cx, service, id, approver)
+        store(cx, service, id, approver, seen)
     });
     approved.flatten().map_err(Problem::without_secrets)
 }
@@ -48,9 +51,10 @@ fn store(
     service: &Service,
     id: Option<&str>,
     approver: &str,
+    seen: Option<&Seen>,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
-    let lock = cx.state.lock_between_ticks(name)?;
+    let lock = lock_as_seen(&cx.state, name, seen)?;
     let (mut target, resolved) = resolve_only(scope)?;
     // The commit does not resolve, and the stacks are only those of an earlier run.
     if let Some(problem) = &target.stacks.resolve_error {

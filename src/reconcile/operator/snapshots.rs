@@ -24,7 +24,7 @@ use renew_core::config::Config;
 use renew_core::state::snapshots::restore_target::release_for;
 use renew_core::state::snapshots::{ChosenSnapshots, REPLACES};
 use renew_core::state::{
-    CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services, releases,
+    CopyStage, DataCopy, Record, Release, RollbackOrder, Seen, StateDir, known_services, releases,
 };
 
 /// Like [`super::rollback`], but also restores the snapshot of that release. A service that has
@@ -38,9 +38,10 @@ pub fn rollback_with_data(
     config: &Config,
     name: &str,
     to: Option<u64>,
+    seen: Option<&Seen>,
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
-    let (state, lock, to) = super::lock_for_rollback(config, name, to)?;
+    let (state, lock, to) = super::lock_for_rollback(config, name, to, seen)?;
     let record = record_in_reach(&state, name)?;
     // A killed run has begun this very rollback, so the order stays as it is.
     if let Some(order) = begun_order(&record, to).filter(|order| !order.copies.is_empty()) {
@@ -48,9 +49,7 @@ pub fn rollback_with_data(
         return Ok((Release::of(&record), parts.cloned().collect()));
     }
     refuse_beside_order(name, &record)?;
-    let stays_on = || reverted_to(&record, releases::load(&state, name)).unwrap_or(record.release);
-    let to = to.or_else(|| has_gone_back(&record).then(stays_on));
-    let release = find_release(&state, name, &record, to)?;
+    let release = find_release_for_data(&state, name, &record, to)?;
     // Choose the snapshots that go back with this release. If there are none, the error names
     // another release that has some.
     let parts: Vec<DataCopy> =
@@ -73,6 +72,20 @@ pub fn rollback_with_data(
     check_writers(clients, config, name, &record, &parts)?;
     store_order(&state, &lock, record, RollbackOrder { copies, ..order_for(&release, now) })?;
     Ok((release, parts))
+}
+
+/// Finds the given release, or else the one that [`rollback_with_data`] means by default.
+///
+/// # Errors
+/// Fails if it is not kept.
+pub fn find_release_for_data(
+    state: &StateDir,
+    name: &str,
+    record: &Record,
+    to: Option<u64>,
+) -> Result<Release, Problem> {
+    let stays_on = || reverted_to(record, releases::load(state, name)).unwrap_or(record.release);
+    find_release(state, name, record, to.or_else(|| has_gone_back(record).then(stays_on)))
 }
 
 /// Reads a record, and fails if the data of a snapshot is out of renew's reach. A snapshot that
@@ -114,7 +127,7 @@ pub fn restore(
     wanted: Option<&str>,
     now: DateTime<Utc>,
 ) -> Result<(RollbackOrder, Vec<DataCopy>), Problem> {
-    let (state, lock) = lock_service(config, name)?;
+    let (state, lock) = lock_service(config, name, None)?;
     let record = record_in_reach(&state, name)?;
     refuse_beside_order(name, &record)?;
     let last_set_aside = record.data.listed().filter_map(DataCopy::set_aside_at).max();
@@ -195,7 +208,7 @@ pub fn discard(
     name: &str,
     wanted: Option<&str>,
 ) -> Result<Vec<DataCopy>, Problem> {
-    let (state, lock) = lock_service(config, name)?;
+    let (state, lock) = lock_service(config, name, None)?;
     let mut record = record_in_reach(&state, name)?;
     let mut doomed: Vec<DataCopy> = match wanted {
         Some(wanted) => record.data.named(wanted).into_iter().cloned().collect(),

@@ -115,6 +115,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         warnings: lasting_warnings.map(StoredProblem::from).collect(),
         seen,
         lock,
+        order: cx.clients.order.as_deref(),
         status,
         release: (change.is_some() || has_adopted).then(|| release(cx, &report.name)),
         remarks: remarks.map(|remarks| (&remarks.inactive, &remarks.exposures[..])),
@@ -374,6 +375,7 @@ fn entry(
             .chain(approvals(&record, report))
             .chain(report.wait_report.as_ref().and_then(|it| it.acceptance_note.clone()))
             .chain(by_hand)
+            .chain(cx.clients.order.clone())
             .collect(),
         beside_git: !by_commit,
         evidence: report.evidence.clone(),

@@ -41,23 +41,18 @@ pub(super) fn stopped_on_purpose(
         service.condition_words("down", message, start_advice(&service.name)).began(stop.since)
     };
     let is_overdue = overdue_stops(service, at).is_some();
-    stops(service).iter().filter(|_| !is_overdue).map(describe).collect()
+    service.stops().iter().filter(|_| !is_overdue).map(describe).collect()
 }
 
 pub(super) fn overdue_stops(
     service: &ServiceStatus,
     at: &Circumstances<'_>,
 ) -> Option<ConditionWords> {
-    let first = stops(service).iter().min_by_key(|stop| stop.since)?;
-    let names = stops(service).iter().map(|stop| stop.key.service.clone()).collect();
+    let first = service.stops().iter().min_by_key(|stop| stop.since)?;
+    let names = service.stops().iter().map(|stop| stop.key.service.clone()).collect();
     let (message, advice) = (Stop::describe_overdue(&names), start_advice(&service.name));
     let is_overdue = first.overdue_at() <= at.status.at && service.paused.is_none();
     is_overdue.then(|| service.condition_words(Stop::OVERDUE, message, advice).began(first.since))
-}
-
-/// The stops on purpose that the engine shows, or else those that the last run has found.
-fn stops(service: &ServiceStatus) -> &[Stop] {
-    service.answers.sight.as_ref().map_or(service.record.stops(), |sight| &sight.stops)
 }
 
 /// A container has stayed unhealthy, and still is or may be.
@@ -156,7 +151,7 @@ pub(super) fn is_known_to_run(service: &ServiceStatus, at: &Circumstances<'_>) -
     !at.have_runs_stopped
         && at.doubt().is_none()
         && !service.answers.is_ailing()
-        && stops(service).is_empty()
+        && service.stops().is_empty()
         && outages(service, at.status).next().is_none()
 }
 
@@ -194,7 +189,7 @@ fn outages(service: &ServiceStatus, host: &HostStatus) -> impl Iterator<Item = I
     if host.live.is_some() && service.is_believed_to_run() {
         all.extend(recorded_stops(&service.record));
     }
-    all.retain(|it| stops(service).iter().all(|stop| stop.key.service != it.compose_service));
+    all.retain(|it| service.stops().iter().all(|stop| stop.key.service != it.compose_service));
     all.into_iter()
         .filter(|it| !matches!(it.what, Exited { runs: true, .. } | Unhealthy | Suspended(_)))
 }

@@ -2,15 +2,15 @@
 
 use chrono::Local;
 
-use super::markup::{
-    Aside, anchor, commit, escape, in_the_past, link, term, with_code, with_commands,
-};
+use super::aside::Aside;
+use super::markup::{anchor, commit, escape, in_the_past, link, term, with_code, with_commands};
 use super::tone::badges;
 use crate::status::time::{ago, ahead, minute, took};
 use crate::status::{HostStatus, ServiceStatus};
 use renew_base::text::sanitize::short_id;
 use renew_base::text::size::bytes;
 use renew_core::config::Service;
+use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::plan::Reason;
 use renew_core::decide::timing::window::{Opening, opening};
 use renew_core::state::DataCopy;
@@ -18,8 +18,22 @@ use renew_core::state::StoredKey::Known;
 use renew_core::state::history::{ContainerEvidence, HistoryEntry, PastAction};
 use renew_core::state::runs::compared::Position;
 
-/// The changes before the last one that a row lists.
-const EARLIER_MAX: usize = 4;
+/// The page that a row stands on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    AmongOthers,
+    OwnPage,
+}
+
+impl Place {
+    /// The changes before the last one that a row lists.
+    fn earlier_max(self) -> usize {
+        match self {
+            Place::AmongOthers => 4,
+            Place::OwnPage => usize::MAX,
+        }
+    }
+}
 
 /// The description list that an opened row shows.
 pub(super) fn list(
@@ -27,6 +41,7 @@ pub(super) fn list(
     service: &Service,
     status: &HostStatus,
     stored: &ServiceStatus,
+    place: Place,
 ) -> String {
     let now = status.at;
     let mut html = term("Now", compose_services(aside, stored));
@@ -34,7 +49,8 @@ pub(super) fn list(
     // Any other failure has a card, and a line in the row.
     if let Some((undone, error)) = aside.undone(&stored.name).zip(stored.error()) {
         html += &term("Reason", [aside.html(&in_the_past(&error.message))]);
-        html += &term("What to do", [with_commands(aside.config, &undone.resolution)]);
+        let advice = &undone.resolution;
+        html += &term("What to do", [with_commands(aside.config, advice) + &aside.buttons(advice)]);
     }
     html += &quotes(&stored.history.output);
     let jobs = stored.job_parts();
@@ -43,7 +59,8 @@ pub(super) fn list(
     if let Some(pause) = &stored.paused {
         let until = pause.until.map_or("it is resumed".to_owned(), minute);
         let why = pause.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-        html += &term("Paused", [escape(&format!("until {until}{why}"))]);
+        let resume = aside.buttons(&NextCommand::Resume.command(&stored.name));
+        html += &term("Paused", [escape(&format!("until {until}{why}")) + &resume]);
     }
     let waits = stored
         .waits_beside_approval()
@@ -64,7 +81,7 @@ pub(super) fn list(
     html += &copies(aside, stored);
     if let Some(entry) = stored.last_change() {
         html += &last_change(status, entry);
-        let earlier = stored.history.entries.iter().rev().skip(1).take(EARLIER_MAX);
+        let earlier = stored.history.entries.iter().rev().skip(1).take(place.earlier_max());
         html += &term("History", earlier.map(|entry| with_commit(status, entry)));
     }
     if !service.windows.is_empty() {

@@ -1,30 +1,11 @@
-//! Turns text into HTML. Every text of the page passes through [`escape`].
+//! Turns text into HTML. Every text of the page passes through [`as_text`].
 
-use crate::status::conditions::{Condition, Conditions, Urgency};
 use crate::status::time::localize;
 use renew_base::secrets::hide;
 use renew_base::text::sanitize::{one_line, short_id};
 use renew_core::config::{Config, hints};
 use renew_core::decide::verdict::symptom::Symptom;
 use renew_core::decide::version::is_releases;
-
-/// Marks up the texts that stand beside the cards, which have the next commands.
-#[derive(Clone, Copy)]
-pub(super) struct Aside<'a> {
-    pub config: &'a Config,
-    pub conditions: &'a Conditions,
-}
-
-impl<'a> Aside<'a> {
-    /// The failure of a service that a rollback has undone.
-    pub fn undone(self, service: &'a str) -> Option<&'a Condition> {
-        self.conditions.about(service).find(|it| it.urgency == Urgency::CanWait)
-    }
-
-    pub fn html(self, text: &str) -> String {
-        with_commands(self.config, &self.conditions.beside(text))
-    }
-}
 
 /// Words the failure of a container that is gone by now. Its details, such as an exit code, are stored
 /// only in its `message`, so that is kept, with another tense.
@@ -90,7 +71,11 @@ pub(super) fn with_code(text: &str) -> String {
 
 /// Makes a text safe as element content and inside double quotes, and hides secrets.
 pub(super) fn escape(text: &str) -> String {
-    let text = one_line(&hide(text));
+    as_text(&one_line(&hide(text)))
+}
+
+/// The same for a text that has neither secrets nor control characters.
+pub(super) fn as_text(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 

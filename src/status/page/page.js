@@ -1,20 +1,29 @@
 let postponed = 0;
-// Replaces the content with a fresh copy, keeping open rows and the focus.
-async function refresh() {
-  const answer = await fetch(location.href, { signal: AbortSignal.timeout(8000) });
-  if (!answer.ok) throw new Error(answer.statusText);
-  const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
+// Replaces the content with that of a fresh page, keeping open rows and the focus.
+function show(fresh) {
   document.title = fresh.title;
   // Leave time to copy a selected command.
-  if (!getSelection().isCollapsed && postponed++ < 4) return;
+  const main = document.querySelector("main"), selection = getSelection();
+  if (!selection.isCollapsed && main.contains(selection.anchorNode) && postponed++ < 4) return;
   postponed = 0;
-  for (const row of document.querySelectorAll("details[open]")) {
-    fresh.getElementById(row.id)?.setAttribute("open", "");
+  for (const row of main.querySelectorAll("details")) {
+    fresh.getElementById(row.id)?.toggleAttribute("open", row.open);
   }
-  const focused = document.activeElement.closest("details")?.id;
-  document.querySelector("main").replaceChildren(...fresh.querySelector("main").childNodes);
-  document.getElementById(focused)?.firstElementChild.focus({ preventScroll: true });
+  const place = it => [it.closest("[id]")?.id, it.tagName, it.getAttribute("href")].join();
+  const focused = place(document.activeElement);
+  main.replaceChildren(...fresh.querySelector("main").childNodes);
+  const stops = [...main.querySelectorAll("a, summary, button")];
+  stops.find(it => place(it) == focused)?.focus({ preventScroll: true });
 }
-setInterval(async () => {
-  document.getElementById("stale").hidden = await refresh().then(() => true, () => false);
-}, 5000);
+async function load(address, options) {
+  const answer = await fetch(address, { signal: AbortSignal.timeout(8000), ...options });
+  // The session has ended, so the page gives way to the login.
+  if (answer.headers.get("WWW-Authenticate") == "Cookie") location.reload();
+  return [answer, new DOMParser().parseFromString(await answer.text(), "text/html")];
+}
+async function refresh() {
+  const [answer, fresh] = await load(location.href).catch(() => []);
+  document.getElementById("stale").hidden = Boolean(answer?.ok);
+  if (answer?.ok) show(fresh);
+}
+setInterval(refresh, 5000);

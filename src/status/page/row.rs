@@ -1,6 +1,7 @@
 //! The row of a service: both answers, its recent changes, and the steps of a deployment.
 
-use super::markup::{Aside, escape};
+use super::aside::Aside;
+use super::markup::escape;
 use super::{details, tone};
 use crate::status::ServiceStatus;
 use crate::status::time::{ago, rounded};
@@ -30,7 +31,7 @@ pub(super) fn summary(aside: Aside<'_>, stored: &ServiceStatus) -> String {
     format!(
         "<summary><b>{}{paused}{data}</b>{}<span class=\"version\">{}</span>\
          <span class=\"strip\">{}</span>{below}</summary>",
-        escape(&stored.name),
+        aside.name(&stored.name),
         tone::badges(answers.git(), answers.health()),
         escape(&stored.named_versions()),
         strip(stored),

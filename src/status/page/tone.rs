@@ -45,3 +45,15 @@ pub(super) fn of_change(entry: &HistoryEntry) -> &'static str {
         _ => "wait",
     }
 }
+
+pub(super) fn of_run(result: Outcome) -> &'static str {
+    match result {
+        Outcome::Ok | Outcome::Changed | Outcome::Held | Outcome::Paused => "good",
+        Outcome::Failed
+        | Outcome::Refused
+        | Outcome::RolledBack
+        | Outcome::Quarantined
+        | Outcome::Panicked => "bad",
+        Outcome::Unverified | Outcome::Deferred | Outcome::Observed | Outcome::Skipped => "wait",
+    }
+}

@@ -38,6 +38,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "daemon",
         &[
+            "web",
             "push",
             "control",
             "status",
@@ -107,6 +108,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "sys",
         ],
     ),
+    ("web", &["control", "status", "reconcile", "events", "state", "config", "problem", "sys"]),
     ("control", &["status", "events", "state", "problem", "sys"]),
     ("status", &["answers", "events", "state", "config", "decide", "problem", "sys"]),
     (

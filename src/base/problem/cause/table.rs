@@ -295,8 +295,8 @@ causes! {
         StateNewer = "state_newer" in Host: "Upgrade renew.";
         /// A process has locked the service beyond its longest timeout.
         BusyTooLong = "busy_too_long" in Daemon: "End that process; the next run continues its work.";
-        /// Another run has the service or project, or there are too many requests.
-        Busy = "busy", ProjectBusy = "project_busy" in Daemon: "Try again.";
+        /// Another run has the service or project, there are too many requests, or a [button](web.md#buttons) was out of date.
+        Busy = "busy", ProjectBusy = "project_busy", PageOutdated = "page_outdated" in Daemon: "Try again.";
         /// A bug ended one run.
         Panic = "panic" in Daemon: "Please report it. The next run tries again.";
         /// A run or the daemon does not respond.
@@ -308,7 +308,7 @@ causes! {
         /// A thread cannot be started.
         Threads = "threads" in Daemon: "Raise the unit's task or memory limit.";
         /// The port cannot be opened, or the page is exposed to the network.
-        Listen = "listen" in Daemon: "Change `listen.address`.";
+        Listen = "listen" in Daemon: "Change `listen.address` or `web.listen`.";
         /// The heartbeat request fails.
         Heartbeat = "heartbeat" in Daemon: "Check `heartbeat.url`.";
         /// The secret is unreadable or too short.

@@ -74,7 +74,7 @@ pub fn read(reader: &mut Reader, dir: &Path) -> Option<Listen> {
 }
 
 /// Parses an address. A port alone means loopback.
-fn address(text: &str) -> Result<SocketAddr, ValueError> {
+pub(super) fn address(text: &str) -> Result<SocketAddr, ValueError> {
     if let Ok(port) = text.strip_prefix(':').unwrap_or(text).parse::<u16>() {
         return Ok((Ipv4Addr::LOCALHOST, port).into());
     }

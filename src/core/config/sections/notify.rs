@@ -15,7 +15,8 @@ use renew_base::sys::disk::trust::Owners;
 
 /// The names that a template may use in braces.
 pub const PLACEHOLDERS: &[&str] = &[
-    "host", "service", "event", "result", "reason", "commit", "author", "detail", "remedy", "title",
+    "host", "service", "event", "result", "reason", "commit", "author", "detail", "remedy",
+    "title", "url",
 ];
 
 /// The header in which PagerDuty's key may be given, so that it can come from a file.

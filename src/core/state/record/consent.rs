@@ -20,6 +20,20 @@ pub struct Consent {
     /// The fingerprints of the moved mounts on which a change has begun, however they were accepted.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub used: BTreeSet<String>,
+    /// The refusals that git's changes run into, and that nobody has accepted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub open: Vec<OpenRefusal>,
+}
+
+/// A refusal as a page shows it beside its button.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct OpenRefusal {
+    /// A hash of it, with what it says about the data.
+    pub stake: String,
+    /// What is refused, for people.
+    pub description: String,
+    /// True if only somebody with a shell on the host may accept it.
+    pub needs_shell: bool,
 }
 
 /// A refused change of a kind that a commit can accept.

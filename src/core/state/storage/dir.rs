@@ -23,6 +23,7 @@ const FOLDERS: &[&str] = &[
 
 /// The files directly in the state directory that only runs need.
 const FILES: &[&str] = &[
+    "access.json",
     "entries.json",
     "troubles.json",
     "said.json",

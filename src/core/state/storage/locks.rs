@@ -109,6 +109,15 @@ impl StateDir {
         take_soon(&self.root().join("locks").join("sites~"), "the list of sites")
     }
 
+    /// Takes the lock of the list of people with access. Nobody keeps it for longer than a write.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, or if a write hangs.
+    pub fn lock_access(&self) -> Result<Lock, Problem> {
+        // No service has such a name.
+        take_soon(&self.root().join("locks").join("access~"), "the list of people")
+    }
+
     /// Takes the lock that allows one build at a time. Returns `None` if it is taken.
     ///
     /// # Errors

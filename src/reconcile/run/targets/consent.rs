@@ -25,7 +25,7 @@ use renew_core::config::ByCommit;
 use renew_core::config::stack_settings::IdList;
 use renew_core::decide::plan::{Action, Refusal, RefusalKind, ServiceKey, refusals};
 use renew_core::state::Record;
-use renew_core::state::record::consent::{Consent, ConsentRequest, GivenConsent};
+use renew_core::state::record::consent::{Consent, ConsentRequest, GivenConsent, OpenRefusal};
 use renew_stacks::model::Model;
 use renew_stacks::model::views::{MountKind, ServiceView};
 use renew_stacks::stack::declared;
@@ -40,10 +40,11 @@ pub fn review(
     planned: &[Action],
     record: &mut Record,
 ) -> bool {
-    let Consent { request, given, .. } = &record.consent;
+    let Consent { request, given, open, .. } = &record.consent;
     let mut unplanned_refusals = unplanned_refusals(scope, target);
     let is_idle = planned.iter().all(Action::is_idle)
         && unplanned_refusals.is_empty()
+        && open.is_empty()
         && request.is_none()
         && given.is_none();
     // A commit can take back what another has accepted, but not in the middle of that change.
@@ -54,9 +55,7 @@ pub fn review(
     if is_idle || is_under_way || scope.is_inner() || target.stacks.resolve_error.is_some() {
         return false;
     }
-    let Target { stacks, desired, decision, .. } = target;
-    let exempt = decision.going_back().cloned().collect();
-    let at = Versions { scope, stacks, desired, observation, exempt };
+    let (at, stacks) = (versions(scope, target, observation), &target.stacks);
     // renew.json decides whether a commit may consent. It must allow `x-renew`, must not limit the
     // stack's access to the host (`contained`), and must not turn `approval_by_commit` off.
     let host = scope.configured;
@@ -93,7 +92,36 @@ pub fn review(
     }
     record.accepted.extend(consent.given.iter().flat_map(|given| given.refusals.clone()));
     record.consent = consent;
+    record.consent.open = open_refusals(scope, target, observation, &record.accepted);
     record.accepted != before
+}
+
+/// The refusals that git's changes run into, without the `accepted` ones.
+pub fn open_refusals(
+    scope: RunScope<'_>,
+    target: &Target,
+    observation: &Observation,
+    accepted: &BTreeSet<String>,
+) -> Vec<OpenRefusal> {
+    let mut all = refused(&versions(scope, target, observation), accepted);
+    all.extend(unplanned_refusals(scope, target));
+    all.retain(|refusal| !accepted.contains(&refusal.fingerprint));
+    let open = |refusal: &Refusal| OpenRefusal {
+        stake: stake_of(refusal),
+        description: in_words(refusal, &target.network_facts),
+        needs_shell: refusal.kind.needs_shell(),
+    };
+    all.iter().map(open).collect()
+}
+
+fn versions<'a>(
+    scope: RunScope<'a>,
+    target: &'a Target,
+    observation: &'a Observation,
+) -> Versions<'a> {
+    let Target { stacks, desired, decision, .. } = target;
+    let exempt = decision.going_back().cloned().collect();
+    Versions { scope, stacks, desired, observation, exempt }
 }
 
 /// The refusals that the planner does not know, accepted or not.
@@ -119,7 +147,7 @@ pub fn settle(scope: RunScope<'_>, new: &mut Record) {
 
 /// A short hash of what a refusal puts at stake. It includes the description, because the
 /// fingerprint of a renamed project does not say which data stays behind.
-fn stake_of(refusal: &Refusal) -> String {
+pub fn stake_of(refusal: &Refusal) -> String {
     format!("{:.16}", sha256(&format!("{} {}", refusal.fingerprint, refusal.description)))
 }
 
@@ -131,15 +159,13 @@ fn id_of(scope: RunScope<'_>, record: &Record, stakes: &BTreeSet<String>) -> Str
     listed_ids::id_for(scope, &json!([hostname(), scope.name(), moment, stakes]).to_string())
 }
 
-/// The refusals of git's changes that nobody has `accepted` on the host. Returns `None` if any of
-/// them can only be accepted there.
-fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Refusal>> {
+/// The refusals of git's changes that nobody has `accepted`.
+fn refused(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Vec<Refusal> {
     let Observation { record, observed, .. } = at.observation;
-    let memory = at.stacks.memory(record);
-    let mut refused = refusals(at.desired, &memory, observed);
+    let mut refused = refusals(at.desired, &at.stacks.memory(record), observed);
     refused.retain(|refusal| !accepted.contains(&refusal.fingerprint));
     if refused.is_empty() {
-        return Some(refused);
+        return refused;
     }
     // Only the refusals that a planned change would run into count. A repair may run into a database too.
     let changes = at.changes(observed);
@@ -147,7 +173,16 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Refu
         refusal.kind == RefusalKind::DataInContainer
             || changes.iter().any(|action| refusal.is_caused_by(action))
     });
+    refused
+}
 
+/// The same, but `None` if any of them can only be accepted on the host.
+fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Refusal>> {
+    let Observation { record, observed, .. } = at.observation;
+    let refused = refused(at, accepted);
+    if refused.is_empty() {
+        return Some(refused);
+    }
     // A commit may only accept the moves of mounts that git itself has edited. A mount also moves
     // if an image drops a `VOLUME`, or if somebody has changed a container or a link.
     let mut edited = observed.clone();
@@ -155,7 +190,7 @@ fn acceptable(at: &Versions<'_>, accepted: &BTreeSet<String>) -> Option<Vec<Refu
         let key = container.key();
         container.mounts.retain(|mount| is_edited(at, &key, &mount.target));
     }
-    let of_edits = refusals(at.desired, &memory, &edited);
+    let of_edits = refusals(at.desired, &at.stacks.memory(record), &edited);
     let is_covered = |refusal: &Refusal| match refusal.kind {
         RefusalKind::MountMoved => of_edits.contains(refusal),
         RefusalKind::ProjectRenamed
@@ -201,11 +236,15 @@ fn request_for(
         all.clone().filter(|it| refused.iter().any(|refusal| refusal.project == it.project()));
     // Suggest a file of a stack that has a refusal, or else of any stack.
     let file = concerned.chain(all).find_map(|stack| listed_ids::file_of(stack, at.scope))?;
-    let mut changes = Vec::from_iter(refused.iter().map(Refusal::describe));
-    changes.iter_mut().for_each(|change| facts.add_to(change));
     Some(ConsentRequest {
         id,
-        changes: changes.iter().map(|change| hide(change)).collect(),
+        changes: refused.iter().map(|refusal| in_words(refusal, facts)).collect(),
         file: (at.scope.configured.approval_by_commit != ByCommit::Nothing).then_some(file),
     })
+}
+
+fn in_words(refusal: &Refusal, facts: &NetworkFacts) -> String {
+    let mut words = refusal.describe();
+    facts.add_to(&mut words);
+    hide(&words)
 }

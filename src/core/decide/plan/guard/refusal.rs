@@ -76,6 +76,32 @@ pub enum RefusalKind {
 }
 
 impl RefusalKind {
+    /// Returns true if a consent would give a container the host or delete data, or concerns all
+    /// services. No page offers it.
+    pub fn needs_shell(self) -> bool {
+        match self {
+            RefusalKind::NotAllowed
+            | RefusalKind::ExposesRepository
+            | RefusalKind::DataInContainer
+            | RefusalKind::BranchMovedBack => true,
+            RefusalKind::MountMoved
+            | RefusalKind::WrittenFile
+            | RefusalKind::ProjectMismatch
+            | RefusalKind::ProjectRenamed
+            | RefusalKind::ProjectLeft
+            | RefusalKind::Network
+            | RefusalKind::Volume
+            | RefusalKind::MadeOtherwise
+            | RefusalKind::VolumeMoved
+            | RefusalKind::UnsetVariable
+            | RefusalKind::Removal
+            | RefusalKind::EncryptedSecret
+            | RefusalKind::EncryptedInPlace
+            | RefusalKind::UntrackedFiles
+            | RefusalKind::LeftByUpgrade => false,
+        }
+    }
+
     /// The public word.
     pub fn name(self) -> &'static str {
         match self {
