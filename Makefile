@@ -123,9 +123,9 @@ crossings: setup-test build-engine-tests
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
 ## with a busy customer, OF=configs a program that rewrites its config,
-## OF=sites wrong routes, OF=jobs a job, and OF=reporting hangs.
+## OF=sites wrong routes, OF=jobs a job, OF=web buttons, and OF=reporting hangs.
 histories: setup-rest build-engine-tests
-	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,rest) $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
+	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,'rest thorough') $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
 ## Runs a hundred thousand ticks of the daemon. It is part of `thorough`.
 endless:
@@ -193,16 +193,17 @@ image:
 book:
 	scripts/book
 
-## Draws the pictures of the manual and the README, as root: the demo and the status page.
+## Draws the pictures of the manual and the README, as root: the demo and the pages.
 picture: picture-page
 	scripts/demo 2>&1 | scripts/picture
 
-## Draws only the status page, in a real browser and with the host name node1.
+## Draws only the pages, in a real browser and with the host name node1.
 picture-page: setup build-engine-tests
 	mkdir -p target/pictures
 	SCREENSHOTS=$(CURDIR)/target/pictures RENEW_ENGINE_TIER=required unshare --uts sh -c \
-		'hostname node1 && exec env "$$@"' - $(call tier,thorough) live_page::a_deployment_shows
+		'hostname node1 && exec env "$$@"' - $(call tier,thorough) live_page::a_deployment_shows fits_a_wide_screen
 	cp target/pictures/mixed-1280-light.png docs/page.png
+	cp target/pictures/wide.png docs/service.png
 
 ### Tools for the tests
 

@@ -50,8 +50,9 @@ struct Discarded {
 
 fn run(file: Option<&ConfigFile>, args: &Args) -> Usage<u8> {
     let name = args.service()?;
-    let discarded =
-        load::with_config(file, |usable| Ok(vec![discard(usable, name, args.value(COPY).as_deref())?]));
+    let discarded = load::with_config(file, |usable| {
+        Ok(vec![discard(usable, name, args.value(COPY).as_deref())?])
+    });
     Ok(verb::answer(args, discarded, |all| all.iter().flat_map(describe).collect()))
 }
 

@@ -116,6 +116,29 @@ fn values(all: &[Asked], pointer: &str) -> Value {
 }
 
 #[test]
+fn every_preset_links_to_the_page() {
+    let url = "https://renew.example.org/services/shop";
+    let lines = [line(json!({ "url": url }))];
+    for (kind, path, pointer) in [
+        ("ntfy", "/ops", "/click"),
+        ("gotify", "/message", "/extras/client::notification/click/url"),
+        ("teams", "/hook", "/attachments/0/content/actions/0/url"),
+        ("json", "/hook", "/url"),
+    ] {
+        assert_eq!(values(&received(json!({ "kind": kind }), path, &lines), pointer), json!([url]));
+    }
+    let long =
+        [line(json!({ "url": url, "msg": "x".repeat(5000), "resolution": "y ".repeat(5000) }))];
+    for (receiver, pointer) in [
+        (json!({ "kind": "discord" }), "/content"),
+        (json!({ "kind": "slack", "template": "Page: {url}" }), "/text"),
+    ] {
+        let text = values(&received(receiver, "/hook", &long), pointer)[0].take();
+        assert!(text.as_str().unwrap().ends_with(&format!("Page: {url}")), "{text}");
+    }
+}
+
+#[test]
 fn every_preset_sends_the_request_that_its_service_documents() {
     let (whole, at) = (format!("{TITLE}\n{BODY}"), "2026-03-01T03:00:00Z");
     let quoted = whole

@@ -81,6 +81,11 @@ pub fn of_service(
     main.extend(orders.as_ref().map(Orders::latest));
     main += &conditions(aside, "Needs a human", "bad", &cards.urgent, status.at);
     main += &failing(aside, &cards.failing);
+    let mut refusals = status.services.iter().flat_map(|it| &it.record.consent.open);
+    if refusals.any(|it| it.needs_shell) {
+        main += "<p>Accepting this needs a shell on the host, since it would give a container the host \
+                 or delete data.</p>\n";
+    }
     main += &approvals(aside, status.at);
     main += "<h2>State and history</h2>\n";
     main += &services(aside, status, Place::OwnPage);

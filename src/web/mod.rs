@@ -139,7 +139,9 @@ impl Site {
             "POST" if head.header("origin") == Some(&self.origin) => true,
             "POST" => return Err(html(403, page::foreign(&self.origin))),
             _ => {
-                return Err(refusal(405, "this method is not used").with("Allow", "GET, HEAD, POST"));
+                return Err(
+                    refusal(405, "this method is not used").with("Allow", "GET, HEAD, POST")
+                );
             }
         };
         let state = StateDir::at(&config.state_dir);

@@ -147,7 +147,9 @@ impl Offers<'_> {
                 "{} will start again, with any change that has waited.",
                 stopped.join(", ")
             );
-            self.add(order(ServiceOrder::Start), "Start", [effect], Weight::Change);
+            let button = self.add(order(ServiceOrder::Start), "Start", [effect], Weight::Change);
+            // The record knows of a stop only after a run.
+            button.key += &format!(" {}", stopped.join(" "));
         }
     }
 

@@ -437,5 +437,14 @@ mod verify {
     pub mod slow_start;
     mod worker;
 }
+mod web {
+    mod browser;
+    mod buttons;
+    mod guards;
+    mod histories;
+    mod on_a_phone;
+    mod output;
+    mod pages;
+}
 
 use fixtures::{SLOW, THREE, slow_running, three_pushed, three_running};

@@ -17,6 +17,7 @@ mod reconcile;
 mod registry;
 mod state;
 mod update;
+mod web;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -47,6 +48,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
         registry::PARSERS,
         state::PARSERS,
         update::PARSERS,
+        web::PARSERS,
         SHOWN,
     ];
     layers.into_iter().flatten()

@@ -6,6 +6,8 @@ function show(fresh) {
   const main = document.querySelector("main"), selection = getSelection();
   if (!selection.isCollapsed && main.contains(selection.anchorNode) && postponed++ < 4) return;
   postponed = 0;
+  // A press would be lost with its button.
+  if (main.querySelector("a:active, summary:active, button:active")) return;
   for (const row of main.querySelectorAll("details")) {
     fresh.getElementById(row.id)?.toggleAttribute("open", row.open);
   }

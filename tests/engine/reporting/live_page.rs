@@ -103,7 +103,7 @@ fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
     shows("many", &["<h1>99 of 100 services", "service-shop", "service-app-003"]);
 }
 
-/// `make picture` takes the picture of the README from here.
+/// `make picture` takes the picture of docs/monitoring.md from here.
 #[test]
 fn a_deployment_shows_beside_a_failure() {
     if !needs::has("Traefik: make setup-rest", Program::traefik().is_some()) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use crate::{Parser, folder, seen};
+use renew_core::state::access::Access;
 use renew_core::state::cache::input_set;
 use renew_core::state::events::reported;
 use renew_core::state::images::{manifests, silent_registries};
@@ -18,6 +19,7 @@ use renew_core::state::{Record, StateDir};
 pub(crate) const PARSERS: &[Parser] = &[Parser {
     name: "state-file",
     sources: &[
+        "core/state/access.rs",
         "core/state/runs/anchors.rs",
         "core/state/known_services.rs",
         "core/state/repository/clean_tree.rs",
@@ -47,8 +49,9 @@ pub(crate) const PARSERS: &[Parser] = &[Parser {
 }];
 
 /// The files of a state directory, with one service.
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "accepted",
+    "access.json",
     "anchors/shop.json",
     "cache/clean-tree",
     "cache/head",
@@ -99,6 +102,7 @@ fn state_file(input: &[u8]) -> Option<u64> {
         cached,
     );
     let others = (
+        Access::of(&state).ok().map(|it| Vec::from_iter(it.people.iter().map(|it| it.logins(now)))),
         pass_problems::load(&state).ok(),
         reported::load(&state),
         manifests::find::<serde_json::Value>(&state, "key"),

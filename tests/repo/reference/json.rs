@@ -17,6 +17,7 @@ const DOCUMENTS: &[(&str, &str, &str)] = &[
     ("test-notice", "cli/test_notice.rs", "Document"),
     ("doctor", "cli/doctor.rs", "Document"),
     ("validate", "cli/validate.rs", "ComposeReport"),
+    ("access list", "cli/access.rs", "Document"),
     ("accept: services", "cli/accept.rs", "AcceptedPart"),
     ("approve: services", "cli/approve.rs", "ApprovedPart"),
     ("GET /summary", "status/summary.rs", "Summary"),
