@@ -13,7 +13,7 @@ use crate::report::ServiceReport;
 use renew_base::problem::{Cause, Trouble};
 use renew_core::decide::plan::{Action, ServiceKey};
 use renew_core::state::ServiceLock;
-use renew_core::state::runs::compared::{Compared, Position};
+use renew_core::state::runs::compared::{Compared, Lacking, Position};
 
 /// Stores the comparison that a run has `found`, or else the error that ended the run before it
 /// could compare. Returns true if something new was stored.
@@ -81,10 +81,29 @@ impl Trace<'_> {
             Some((key.cloned(), origin.clone()))
         });
         new.found_at = origins.collect();
+        new.lacking = self.lacking_in(new);
         // `declarations` sums up what the release declares, so a run that only heals leaves it
         // equal.
         let is_changed = !self.tried.is_empty() && new.declarations != self.before.declarations;
         new.changed_by.clone_from(if is_changed { self.commit } else { &self.before.changed_by });
+    }
+
+    /// The lacks of a `new` comparison. One that git has not changed keeps its first commit.
+    fn lacking_in(&self, new: &Compared) -> Vec<Lacking> {
+        // A failure of the whole service hides them for a while.
+        if new.of_all.is_some() {
+            return self.before.lacking.clone();
+        }
+        let mut all = new.lacking.clone();
+        for lack in &mut all {
+            let since = match self.before.lack_of(&lack.key) {
+                Some(known) => (known.declared == lack.declared).then_some(&known.since),
+                // An earlier renew has noted only where an obstacle was found.
+                None => new.origin_of(Some(&lack.key)).filter(|_| self.is_untouched),
+            };
+            lack.since.clone_from(since.unwrap_or(self.commit));
+        }
+        all
     }
 
     /// Returns true if the earlier comparison had this obstacle too. One without a compose service

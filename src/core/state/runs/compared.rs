@@ -78,9 +78,22 @@ pub struct Compared {
     /// The commit that was the target when each of the [`Compared::obstacles`] was first found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub found_at: Vec<(Option<ServiceKey>, String)>,
+    /// The compose services that fail or wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacking: Vec<Lacking>,
     /// The last commit for which a run has given containers other declarations.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub changed_by: String,
+}
+
+/// What one compose service lacks. It stays the same while a wait turns into a failure.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Lacking {
+    pub key: ServiceKey,
+    /// A hash of what git declares for it.
+    pub declared: String,
+    /// The commit at which a run has first found it lacking that.
+    pub since: String,
 }
 
 /// What has to be the same in another commit, for a comparison to hold there.
@@ -193,6 +206,11 @@ impl Compared {
         self.observed_targets.iter().find(|(own, _)| own == key).map(|(_, hash)| hash)
     }
 
+    /// The entry in [`Compared::lacking`].
+    pub fn lack_of(&self, key: &ServiceKey) -> Option<&Lacking> {
+        self.lacking.iter().find(|it| it.key == *key)
+    }
+
     /// The commit at which an obstacle was first found. An earlier renew has not noted it.
     pub fn origin_of(&self, key: Option<&ServiceKey>) -> Option<&String> {
         self.found_at.iter().find(|(own, _)| own.as_ref() == key).map(|(_, commit)| commit)
@@ -209,6 +227,7 @@ mod tests {
         for text in [
             &include_bytes!("../../../../tests/golden/compared-v1.json")[..],
             include_bytes!("../../../../tests/golden/compared-v1-traced.json"),
+            include_bytes!("../../../../tests/golden/compared-v1-lacking.json"),
         ] {
             assert_eq!(render(&Compared::parse(text, "f".as_ref()).unwrap()), text);
         }

@@ -35,6 +35,7 @@ use renew_base::problem::foreign::engine::StatusText;
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::sys::disk::fs::{Stamp, real};
 use renew_base::sys::disk::path::is_yaml;
+use renew_base::sys::sha256::sha256;
 use renew_core::decide::answers::WaitsFor;
 use renew_core::decide::effective_version::{Decision, Why};
 use renew_core::decide::outcome::Gate;
@@ -43,7 +44,7 @@ use renew_core::decide::plan::{
     Action, Builder, Definition, Gist, Reason, ServiceKey, Step, StopTool, keeps_back, mark_unbuilt,
 };
 use renew_core::state::runs::compared::{
-    Basis, Compared, Position, Prospect, declarations, headline,
+    Basis, Compared, Lacking, Position, Prospect, declarations, headline,
 };
 use renew_core::state::{Record, StoredKey};
 use renew_stacks::stack::own;
@@ -151,6 +152,7 @@ impl Ending<'_> {
                 .iter()
                 .filter_map(|(key, it)| self.observed_target(key, it))
                 .collect(),
+            lacking: positions.iter().filter_map(|(key, it)| self.lacking(key, it)).collect(),
             overrides: self.overrides(),
             written_files: self.scope.cx.worktree.diff().written_files(self.scope.name()),
             git_wins_files: target.git_wins.keys().cloned().collect(),
@@ -178,6 +180,25 @@ impl Ending<'_> {
         let declared = || self.plan.target.desired.service(key);
         let hash = || self.record.pending.target_of(key, declared(), self.scope.now()).sha256;
         (*position == Position::waits(WaitsFor::Mode)).then(|| (key.clone(), hash()))
+    }
+
+    /// Notes what git declares for a compose service, if its `position` is a failure or a wait.
+    fn lacking(&self, key: &ServiceKey, position: &Position) -> Option<Lacking> {
+        if matches!(position, Position::Matches | Position::LacksUpdate(_)) {
+            return None;
+        }
+        let Plan { target, .. } = self.plan;
+        let service = target.desired.service(key);
+        let stack = target.desired.stacks.iter().find(|it| it.project == key.project);
+        // No definition shows the sources of a build, so all files of the service stand in for them.
+        let stacks = target.stacks.list.iter().filter(|_| service.is_some_and(|it| it.build));
+        let declared = serde_json::json!([
+            service.map(|it| (&it.image, it.replicas, &it.definition, &it.files, &it.env)),
+            stack.map(|it| Vec::from_iter(it.topology.values())),
+            Vec::from_iter(stacks.map(|it| &it.resolved.input_set.sha256)),
+        ]);
+        let declared = format!("{:.16}", sha256(&declared.to_string()));
+        Some(Lacking { key: key.clone(), declared, since: self.scope.cx.target.id.clone() })
     }
 
     /// Names the compose files that compose has read and git does not have, such as an override
