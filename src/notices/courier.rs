@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use super::deliver::{Miss, Post, Worked};
+use super::host_status::{self, Present};
 use super::preset::Notice;
-use super::select::is_forge;
-use super::{alerts, forge, host_status};
+use super::{alerts, forge};
 use renew_base::sys::disk::fs::real;
 use renew_base::sys::sha256::sha256;
 use renew_base::sys::threads::mutex::locked;
 use renew_base::sys::time::clock::Clock;
+use renew_core::answers::is_forge;
 use renew_core::config::sections::notify::HeaderSource;
 use renew_core::config::{Config, Notify, NotifyKind, NotifyTarget};
 use renew_core::state::StateDir;
@@ -49,7 +50,7 @@ pub fn is_behind(config: &Config, receiver: &Notify, clock: &dyn Clock) -> bool 
         }
         Keeps::Statuses => {
             let own = load(config, receiver);
-            let present = host_status::present(config, &own, clock.now());
+            let present = Present::read(config, &own, clock.now());
             host_status::is_due(&own, &present, clock.now())
                 || own.pending.iter().any(|it| forge::outcome(it, config).is_some())
         }
@@ -74,7 +75,7 @@ pub(super) fn catch_up(config: &Config, post: &Post<'_>) -> Result<(), Miss> {
             alerts::align(&mut own.alerts, config, post.receiver, post.clock.now());
         }),
         Keeps::Statuses => with_state(config, post, |own| {
-            let present = host_status::present(config, own, post.clock.now());
+            let present = Present::read(config, own, post.clock.now());
             let sent =
                 host_status::send(own, post, &present, |own| save(config, post.receiver, own));
             sent.and(forge::end(&mut own.pending, post, |status| forge::outcome(status, config)))

@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::deliver::{Miss, Post, Worked};
 use super::preset::Message;
+use renew_core::answers::CommitState;
 use renew_core::config::{Config, NotifyKind};
 use renew_core::decide::outcome::Outcome;
 use renew_core::state::StoredKey::Known;
@@ -13,22 +14,12 @@ use renew_core::state::repository::head::Head;
 use renew_core::state::repository::pushed;
 use renew_core::state::{History, StateDir};
 
-/// The state of a commit on this host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CommitState {
-    Success,
-    Pending,
-    Failure,
-    /// A later commit has taken its place while it was pending.
-    Overtaken,
-}
-
 /// A forge would reject a commit that came by `renew push`.
 pub(super) fn is_unknown_to_forge(state: &StateDir, commit: &str) -> bool {
     matches!(pushed::load(state), Ok(Some(push)) if !push.in_branch && push.commit == commit)
 }
 
-/// The final state of a pending status, once there is a later head or its service waits for nothing any more.
+/// The final state of a pending status that no verdict follows, once there is a later head or its service waits for nothing any more.
 pub(super) fn outcome(status: &PendingStatus, config: &Config) -> Option<CommitState> {
     let state = StateDir::at(&config.state_dir);
     if config.service(&status.service).is_none() {
@@ -55,16 +46,18 @@ pub(super) fn end(
         let text =
             if state == CommitState::Success { "deployed" } else { "overtaken by a later commit" };
         match post.send(&message(post.receiver.kind, &status, state, text)) {
-            // A forge that has just taken another status has its route. It lacks this commit, as
-            // after a forced push.
-            Err(miss) if miss.is_not_found() && post.worked.get() == Worked::JustNow => {
-                pending.retain(|other| *other != status);
-            }
-            Err(miss) if !miss.is_final() => return Err(miss),
+            Err(miss) if !is_hopeless(&miss, post) => return Err(miss),
             Ok(()) | Err(_) => pending.retain(|other| *other != status),
         }
     }
     Ok(())
+}
+
+/// Returns true if a status on an earlier commit is not worth another try.
+pub(super) fn is_hopeless(miss: &Miss, post: &Post<'_>) -> bool {
+    // A forge that has just taken another status has its route. It lacks this commit, as after a
+    // forced push.
+    miss.is_final() || miss.is_not_found() && post.worked.get() == Worked::JustNow
 }
 
 pub(super) fn message(

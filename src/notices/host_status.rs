@@ -1,101 +1,176 @@
-//! The statuses of this host and of single services on the newest commit. They follow the state and not the
-//! events, so whatever was lost on the way, the forge ends up with the truth.
+//! The statuses of this host and of single services, on the newest commit and on those before it. They follow
+//! the state and not the events, so whatever was lost on the way, the forge ends up with the truth.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
 use super::deliver::{Miss, Post};
 use super::fit::cut;
-use super::forge::{self, CommitState};
+use super::forge;
 use super::markup::Markup;
 use renew_base::sys::env::hostname;
 use renew_base::text::sanitize::one_line;
-use renew_core::answers::{CommitAnswer, Verified};
+use renew_core::answers::{CommitState, Verdict, Verdicts};
 use renew_core::config::Config;
 use renew_core::decide::answers::CommitResult;
 use renew_core::state::StateDir;
 use renew_core::state::StoredKey::Known;
-use renew_core::state::events::receivers::{PendingStatus, ReceiverState, SentStatus};
+use renew_core::state::events::receivers::{
+    EarlierStatus, PendingStatus, ReceiverState, SentStatus,
+};
 use renew_core::state::repository::head::Head;
 
 /// The time for which a refused status is no reason to call the forge again.
 const REFUSAL_PAUSE: TimeDelta = TimeDelta::minutes(15);
 /// The longest description that GitHub takes.
 const TEXT_BYTES_MAX: usize = 140;
-/// Stands in place of a service for the whole host. It comes first, or the success of one service would turn
+/// Stands in place of a service for the whole commit. It comes first, or the success of one service would turn
 /// the commit green.
 const HOST: &str = "";
 
-/// Statuses by their services.
-pub(super) type Statuses = BTreeMap<String, SentStatus>;
+/// What is true now.
+#[derive(Default)]
+pub(super) struct Present {
+    /// `None` without a head.
+    verdicts: Option<Verdicts>,
+    /// The statuses of the head by their services; none if the forge does not know that commit.
+    of_head: BTreeMap<String, Status>,
+}
 
-/// The statuses that are true now; none without a head that the forge knows. A service that has one on this
-/// commit keeps it.
-pub(super) fn present(config: &Config, own: &ReceiverState, now: DateTime<Utc>) -> Statuses {
-    let state = StateDir::at(&config.state_dir);
-    let head = Head::load(&state, &config.path);
-    let Some(head) =
-        head.filter(|it| !forge::is_unknown_to_forge(&state, &it.commit)).map(Arc::new)
-    else {
-        return Statuses::new();
-    };
-    let Verified { host, services, mut concerned } = Verified::read(&state, &head, now);
-    if head.services.len() == 1 {
-        concerned.clear();
-    }
-    let prefix = format!("renew/{}", hostname());
-    let places = own.services.iter().map(|(name, sent)| place_of(name, sent));
-    let mut places = Vec::from_iter(places.chain(own.pending.iter().cloned()));
-    places
-        .retain(|it| it.commit == head.commit && it.context == format!("{prefix}/{}", it.service));
-    concerned.extend(places.into_iter().map(|place| place.service));
+/// A verdict, and its place in the forge.
+struct Status {
+    place: PendingStatus,
+    verdict: Verdict,
+}
 
-    let status = |context, answer: &CommitAnswer| SentStatus {
-        context,
-        commit: head.commit.clone(),
-        result: Known(answer.result),
-        text: cut(&Markup::Plain.disarm(&one_line(&answer.message)), TEXT_BYTES_MAX),
-        is_confirmed: false,
-        refused_at: None,
-    };
-    // A slash would give the name of a service's status.
-    let instance = config.instance.as_ref().map(|name| format!(":{name}")).unwrap_or_default();
-    let mut all = Statuses::from([(HOST.to_owned(), status(format!("{prefix}{instance}"), &host))]);
-    for name in concerned {
-        // One that was taken down has no answer of its own any more.
-        let answer = services.get(&name).unwrap_or(&host);
-        all.insert(name.clone(), status(format!("{prefix}/{name}"), answer));
+/// The next step for a status on an earlier commit.
+enum Step {
+    Keep,
+    Send(Status),
+    /// No more is to come. If it is pending, its commit counts as overtaken.
+    End,
+}
+
+impl Present {
+    /// A service that has a status on the head keeps it.
+    pub fn read(config: &Config, own: &ReceiverState, now: DateTime<Utc>) -> Present {
+        let state = StateDir::at(&config.state_dir);
+        let Some(head) = Head::load(&state, &config.path) else { return Present::default() };
+        let verdicts = Verdicts::read(&state, head, now);
+        let (head, mut of_head) = (&verdicts.head, BTreeMap::new());
+        if forge::is_unknown_to_forge(&state, &head.commit) {
+            return Present { verdicts: Some(verdicts), of_head };
+        }
+        let prefix = format!("renew/{}", hostname());
+        // A slash would give the name of a service's status.
+        let instance = config.instance.as_ref().map(|name| format!(":{name}")).unwrap_or_default();
+        let place = |service: &str| PendingStatus {
+            context: match service {
+                HOST => format!("{prefix}{instance}"),
+                _ => format!("{prefix}/{service}"),
+            },
+            commit: head.commit.clone(),
+            service: service.to_owned(),
+        };
+        let mut services = verdicts.concerned();
+        if head.services.len() == 1 {
+            services.clear();
+        }
+        let known = own.services.iter().map(|(name, sent)| place_of(name, sent));
+        let known = known.chain(own.earlier.iter().map(|it| place_of(&it.service, &it.sent)));
+        let known = known.chain(own.pending.iter().cloned());
+        services.extend(known.filter(|it| *it == place(&it.service)).map(|it| it.service));
+        services.insert(HOST.to_owned());
+        for name in services {
+            of_head.extend(Status::at(place(&name), &verdicts).map(|status| (name, status)));
+        }
+        Present { verdicts: Some(verdicts), of_head }
     }
-    all
+
+    /// A verdict does not turn back into a wait, as it would each time that a service is compared anew.
+    fn step_for(&self, EarlierStatus { service, sent }: &EarlierStatus) -> Step {
+        let Some(verdicts) = &self.verdicts else { return Step::Keep };
+        let Some(status) = Status::at(place_of(service, sent), verdicts) else { return Step::End };
+        let service = Some(service.as_str()).filter(|it| *it != HOST);
+        match status.verdict.state {
+            CommitState::Overtaken => Step::End,
+            CommitState::Pending if !may_be_pending(sent) => Step::Keep,
+            _ if status.is_news_after(sent) => Step::Send(status),
+            _ if verdicts.is_decided(&sent.commit, service) => Step::End,
+            CommitState::Pending | CommitState::Success | CommitState::Failure => Step::Keep,
+        }
+    }
+}
+
+impl Status {
+    fn at(place: PendingStatus, verdicts: &Verdicts) -> Option<Status> {
+        let verdict = match place.service.as_str() {
+            HOST => verdicts.of_commit(&place.commit),
+            service => verdicts.of_service(&place.commit, service),
+        };
+        Some(Status { place, verdict: verdict? })
+    }
+
+    /// Its stored form before the forge has answered.
+    fn unconfirmed(&self) -> SentStatus {
+        let result = match self.verdict.state {
+            CommitState::Success => CommitResult::Success,
+            CommitState::Failure => CommitResult::Failure,
+            CommitState::Pending | CommitState::Overtaken => CommitResult::Pending,
+        };
+        SentStatus {
+            context: self.place.context.clone(),
+            commit: self.place.commit.clone(),
+            result: Known(result),
+            text: cut(&Markup::Plain.disarm(&one_line(&self.verdict.text())), TEXT_BYTES_MAX),
+            is_confirmed: false,
+            refused_at: None,
+        }
+    }
+
+    fn is_news_after(&self, sent: &SentStatus) -> bool {
+        let present = self.unconfirmed();
+        !sent.is_confirmed
+            || sent.result != present.result
+            || self.verdict.state == CommitState::Pending && sent.text != present.text
+    }
+
+    /// Sends one of the statuses that bring the forge to this one.
+    fn post(&self, post: &Post<'_>, next: &SentStatus) -> Result<(), Miss> {
+        let state = match next.result {
+            Known(CommitResult::Success) => CommitState::Success,
+            Known(CommitResult::Failure) => CommitState::Failure,
+            _ => CommitState::Pending,
+        };
+        post.send(&forge::message(post.receiver.kind, &self.place, state, &next.text))
+    }
 }
 
 /// Returns true if the forge lacks one of the `present` statuses, and may take it.
-pub(super) fn is_due(own: &ReceiverState, present: &Statuses, now: DateTime<Utc>) -> bool {
-    let mut refusals = present.iter().filter_map(|(name, it)| sent(own, name, it)?.refused_at);
+pub(super) fn is_due(own: &ReceiverState, present: &Present, now: DateTime<Utc>) -> bool {
+    let mut refusals = present.of_head.values().filter_map(|it| sent(own, it)?.refused_at);
     let is_paused = refusals.any(|at| (at..at + REFUSAL_PAUSE).contains(&now));
-    !is_paused && present.iter().any(|(name, status)| next(own, name, status).is_some())
+    !is_paused
+        && (present.of_head.values().any(|status| next(own, status).is_some())
+            || own.earlier.iter().any(|it| !matches!(present.step_for(it), Step::Keep)))
 }
 
-/// What was last sent to the place of a `present` status.
-fn sent<'s>(own: &'s ReceiverState, name: &str, present: &SentStatus) -> Option<&'s SentStatus> {
+/// What was last sent to the place of a `present` status of the head.
+fn sent<'s>(own: &'s ReceiverState, present: &Status) -> Option<&'s SentStatus> {
+    let name = &present.place.service;
     let last = if name == HOST { own.host.as_ref() } else { own.services.get(name) };
-    last.filter(|last| place_of(name, last) == place_of(name, present))
+    last.filter(|last| place_of(name, last) == present.place)
 }
 
-/// The next status that brings a forge to the `present` one.
-fn next(own: &ReceiverState, name: &str, present: &SentStatus) -> Option<SentStatus> {
-    let is_pending = present.result == Known(CommitResult::Pending);
-    match sent(own, name, present) {
-        None if !is_pending && name == HOST => {
-            let text = "this host has fetched it".to_owned();
-            Some(SentStatus { result: Known(CommitResult::Pending), text, ..present.clone() })
+/// The next status that brings a forge to the `present` one of the head.
+fn next(own: &ReceiverState, present: &Status) -> Option<SentStatus> {
+    match sent(own, present) {
+        None if present.verdict.state != CommitState::Pending && present.place.service == HOST => {
+            Some(fetched(&present.place))
         }
-        Some(sent) if sent.is_confirmed && sent.result == present.result => {
-            (is_pending && sent.text != present.text).then(|| present.clone())
-        }
-        Some(_) | None => Some(present.clone()),
+        Some(sent) => present.is_news_after(sent).then(|| present.unconfirmed()),
+        None => Some(present.unconfirmed()),
     }
 }
 
@@ -103,52 +178,103 @@ fn next(own: &ReceiverState, name: &str, present: &SentStatus) -> Option<SentSta
 pub(super) fn send(
     own: &mut ReceiverState,
     post: &Post<'_>,
-    present: &Statuses,
+    present: &Present,
     save: impl Fn(&ReceiverState),
 ) -> Result<(), Miss> {
     // A new receiver is not told of the services that were deployed before it came.
     if own.host.is_none() && own.pending.is_empty() {
-        let done = present
-            .iter()
-            .filter(|(name, it)| *name != HOST && it.result == Known(CommitResult::Success));
-        let known = |it: &SentStatus| SentStatus { is_confirmed: true, ..it.clone() };
+        let done = present.of_head.iter();
+        let done =
+            done.filter(|(name, it)| *name != HOST && it.verdict.state == CommitState::Success);
+        let known = |it: &Status| SentStatus { is_confirmed: true, ..it.unconfirmed() };
         own.services.extend(done.map(|(name, status)| (name.clone(), known(status))));
     }
-    if !present.is_empty() {
+    if !present.of_head.is_empty() {
         retire(own, present);
     }
-    for (name, present) in present {
-        while let Some(status) = next(own, name, present) {
+    for (name, present) in &present.of_head {
+        while let Some(status) = next(own, present) {
             own.pending.retain(|it| (&it.context, &it.commit) != (&status.context, &status.commit));
             note(own, name, status.clone());
             save(own);
-            let state = match status.result {
-                Known(CommitResult::Success) => CommitState::Success,
-                Known(CommitResult::Failure) => CommitState::Failure,
-                _ => CommitState::Pending,
-            };
-            let place = place_of(name, &status);
-            let sent = post.send(&forge::message(post.receiver.kind, &place, state, &status.text));
+            let sent = present.post(post, &status);
             let refused_at = sent.as_ref().is_err_and(Miss::is_final).then(|| post.clock.now());
             note(own, name, SentStatus { is_confirmed: sent.is_ok(), refused_at, ..status });
             sent?;
         }
     }
+    send_earlier(own, post, present, save)
+}
+
+fn send_earlier(
+    own: &mut ReceiverState,
+    post: &Post<'_>,
+    present: &Present,
+    save: impl Fn(&ReceiverState),
+) -> Result<(), Miss> {
+    let mut index = 0;
+    while let Some(earlier) = own.earlier.get(index) {
+        match present.step_for(earlier) {
+            Step::Keep => index += 1,
+            Step::End => {
+                let EarlierStatus { service, sent } = own.earlier.remove(index);
+                own.pending.extend(may_be_pending(&sent).then(|| place_of(&service, &sent)));
+            }
+            Step::Send(status) => {
+                own.earlier[index].sent = status.unconfirmed();
+                save(own);
+                match status.post(post, &own.earlier[index].sent) {
+                    Ok(()) => own.earlier[index].sent.is_confirmed = true,
+                    Err(miss) if forge::is_hopeless(&miss, post) => drop(own.earlier.remove(index)),
+                    Err(miss) => return Err(miss),
+                }
+            }
+        }
+    }
     Ok(())
 }
 
-/// Forgets the statuses of other commits, but for those that the forge may still show as pending.
-fn retire(own: &mut ReceiverState, present: &Statuses) {
+/// Moves the statuses of other commits among the earlier ones, and adds the heads that have passed unheard.
+fn retire(own: &mut ReceiverState, present: &Present) {
+    let Some(head) = present.verdicts.as_ref().map(|it| &it.head) else { return };
+    let mut unheard = Vec::new();
+    if let Some(last) = &own.host {
+        let since = head.seen.iter().skip_while(|it| !it.stands_for(&last.commit));
+        for seen in since.filter(|it| it.commit != last.commit && it.commit != head.commit) {
+            let place = PendingStatus { commit: seen.commit.clone(), ..place_of(HOST, last) };
+            unheard.push((HOST.to_owned(), fetched(&place)));
+        }
+    }
+    // A forced push may have made an earlier commit the head again.
+    own.earlier.retain(|it| it.sent.commit != head.commit);
     let mut all = std::mem::take(&mut own.services);
     all.extend(own.host.take().map(|status| (HOST.to_owned(), status)));
-    for (name, status) in all {
-        let place = place_of(&name, &status);
-        if present.get(&name).is_some_and(|it| place_of(&name, it) == place) {
-            note(own, &name, status);
-        } else if !status.is_confirmed || status.result == Known(CommitResult::Pending) {
+    for (service, sent) in all.into_iter().chain(unheard) {
+        let place = place_of(&service, &sent);
+        if present.of_head.get(&service).is_some_and(|it| it.place == place) {
+            note(own, &service, sent);
+        } else if sent.commit != head.commit {
+            own.earlier.push(EarlierStatus { service, sent });
+        } else if may_be_pending(&sent) {
             own.pending.push(place);
         }
     }
+}
+
+/// The first status of each commit.
+fn fetched(PendingStatus { context, commit, .. }: &PendingStatus) -> SentStatus {
+    SentStatus {
+        context: context.clone(),
+        commit: commit.clone(),
+        result: Known(CommitResult::Pending),
+        text: "this host has fetched it".to_owned(),
+        is_confirmed: false,
+        refused_at: None,
+    }
+}
+
+fn may_be_pending(sent: &SentStatus) -> bool {
+    !sent.is_confirmed || sent.result == Known(CommitResult::Pending)
 }
 
 fn note(own: &mut ReceiverState, name: &str, status: SentStatus) {

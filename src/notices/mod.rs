@@ -21,7 +21,6 @@ mod text;
 
 pub use courier::{is_behind, keeps_state};
 pub use outbox::Outbox;
-pub use select::is_forge;
 pub use select::is_wanted;
 pub use test_notice::{TestResult, test_receivers};
 

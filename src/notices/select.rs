@@ -1,5 +1,6 @@
 //! Decides which receivers hear of an event.
 
+use renew_core::answers::is_forge;
 use renew_core::config::{Notify, NotifyKind, NotifyOn, NotifyTarget};
 use renew_core::events::{Audience, Concern, EventLevel, EventLine, EventName, OpenProblem};
 
@@ -32,11 +33,6 @@ pub(super) fn is_told_by(receiver: &Notify, change: &EventLine, recovery: &Event
         && is_plain
         && is_for_people(receiver)
         && is_wanted(receiver, change)
-}
-
-/// Returns true if a receiver takes the statuses of commits.
-pub fn is_forge(receiver: &Notify) -> bool {
-    matches!(receiver.kind, NotifyKind::Github | NotifyKind::Gitea | NotifyKind::Gitlab)
 }
 
 /// Returns true if a person reads what a receiver gets, and no program.

@@ -13,6 +13,7 @@ mod left_running;
 pub mod removed_services;
 pub mod round;
 mod runs;
+mod seen;
 pub mod syncing;
 mod unrecorded;
 

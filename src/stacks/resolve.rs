@@ -27,6 +27,7 @@ pub mod secrets;
 pub mod settings_places;
 pub mod spec;
 mod state_paths;
+pub mod tree_change;
 pub mod unset_uses;
 pub mod unset_variables;
 mod version;

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use super::{clients, load};
 use crate::cli::printing::logging;
-use crate::notices::{Outbox, is_behind, is_forge, is_wanted, keeps_state};
+use crate::notices::{Outbox, is_behind, is_wanted, keeps_state};
 use renew_base::sys::container::{self, Lifetime};
 use renew_base::sys::env;
 use renew_base::sys::exec::detached::{self, Detached};
 use renew_base::sys::threads::mutex::locked;
 use renew_base::sys::time::clock::{Clock, SystemClock};
-use renew_core::answers;
+use renew_core::answers::{self, is_forge};
 use renew_core::config::{Config, ConfigFile};
 use renew_core::events::{self, Audience, EventLine, EventName, Novelty};
 

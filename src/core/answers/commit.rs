@@ -41,7 +41,7 @@ pub struct CommitAnswer {
 }
 
 /// The answers for [`Scope::Verified`].
-pub struct Verified {
+pub(super) struct Verified {
     pub host: CommitAnswer,
     /// That of each service by itself.
     pub services: BTreeMap<String, CommitAnswer>,
@@ -51,7 +51,7 @@ pub struct Verified {
 
 /// What keeps a compose service from being a success, the gravest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Lack {
+pub(super) enum Lack {
     Failed,
     /// It has failed, but that may pass.
     Failing,
@@ -183,7 +183,7 @@ fn lacks_beside(head: &Head, services: &[&ServiceAnswers]) -> Lacks {
 
 /// Names the overrides, the written files, the checks that have never passed, and what differs from git and is
 /// only observed.
-fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
+pub(super) fn caveats(services: &[&ServiceAnswers], scope: Scope) -> Vec<String> {
     let (mut caveats, mut observed) = (Vec::new(), Vec::new());
     for service in services {
         for file in &service.overrides {
@@ -246,7 +246,7 @@ fn lacks_of(service: &ServiceAnswers, scope: Scope) -> Lacks {
     lacks
 }
 
-fn lack_of(
+pub(super) fn lack_of(
     service: &ServiceAnswers,
     answer: &ComposeAnswer<'_>,
     scope: Scope,

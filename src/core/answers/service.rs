@@ -73,10 +73,10 @@ pub struct ServiceAnswers {
     dead_sites: BTreeMap<ServiceKey, String>,
     observed_own_project: Option<String>,
     /// True if a run has changed it for the head.
-    is_changed: bool,
+    pub(super) is_changed: bool,
     refusals: Vec<(ServiceKey, String)>,
     /// Older than the head. Each has the commit that brought it, if that is known.
-    older_obstacles: BTreeMap<Option<ServiceKey>, String>,
+    pub(super) older_obstacles: BTreeMap<Option<ServiceKey>, String>,
     /// The [`ServiceSight::strangers`] that the last run has seen.
     seen_strangers: BTreeSet<String>,
     /// What holds for a compose service whose containers no run has seen.

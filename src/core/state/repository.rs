@@ -7,5 +7,6 @@ pub mod formerly_tracked_files;
 pub mod head;
 pub mod local_work;
 pub mod pushed;
+pub mod seen;
 pub mod torn_files;
 pub mod written_files;

@@ -4,13 +4,13 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{COMMIT, Host, body, changed, failed, received, server};
 use crate::notices::courier::{catch_up, is_behind};
 use crate::notices::deliver::Post;
-use crate::notices::forge::{self, CommitState};
-use crate::notices::host_status::{self, Statuses};
+use crate::notices::forge;
+use crate::notices::host_status::{self, Present};
 use renew_base::sys::disk::fs::real;
 use renew_base::sys::env::hostname;
 use renew_base::sys::exec::SystemExec;
@@ -36,8 +36,13 @@ impl Host {
 
     /// Stores a head with two services that no run has compared. A `refusal` makes it fail.
     fn fetch(&self, commit: &str, refusal: Option<&str>) {
+        self.fetch_after(commit, refusal, json!([]));
+    }
+
+    /// The same with the heads that the host has `seen`.
+    fn fetch_after(&self, commit: &str, refusal: Option<&str>, seen: Value) {
         let service = json!({ "duty": "deploy", "layout": "" });
-        let head = json!({ "commit": commit, "tree": commit, "subject": "", "author": "",
+        let head = json!({ "commit": commit, "tree": commit, "subject": "", "author": "", "seen": seen,
             "refusal": refusal, "services": { "blog": service, "shop": service }, "unchanged": [] });
         let file =
             json!({ "format": 1, "configs": { real(&self.config.path).to_string_lossy(): head } });
@@ -156,10 +161,10 @@ fn a_pending_status_of_an_earlier_release_is_followed_and_ended() {
         own.pending = vec![stored("c0"), stored("c1")];
         for commit in ["c1", "c1", "c2"] {
             host.fetch(commit, None);
-            let present: Statuses = host_status::present(&host.config, &own, failed().ts);
+            let present = Present::read(&host.config, &own, failed().ts);
             host.post(|post| {
                 assert!(host_status::send(&mut own, post, &present, |_| ()).is_ok());
-                let outcome = |it: &_| -> Option<CommitState> { forge::outcome(it, &host.config) };
+                let outcome = |it: &_| forge::outcome(it, &host.config);
                 assert!(forge::end(&mut own.pending, post, outcome).is_ok());
             });
         }
@@ -169,5 +174,30 @@ fn a_pending_status_of_an_earlier_release_is_followed_and_ended() {
         );
         assert_eq!(statuses(&log).join(", "), expected);
         assert!(own.pending.is_empty() && own.services.is_empty());
+    }
+}
+
+#[test]
+fn an_earlier_commit_is_followed_to_its_end_even_if_the_forge_has_not_heard_of_it() {
+    let (host, log) = Host::with_forge("gitlab", "", 200);
+    let waits = || json!({ "shop": "changes" });
+    for (parts, expected) in [
+        (vec![waits()], "c0 renew pending"),
+        (
+            vec![waits(), json!({ "blog": { "failed": "it exited" } }), waits(), json!({})],
+            "c3 renew pending, c3 renew success, c1 renew failed, c2 renew pending",
+        ),
+        (
+            vec![json!({}), json!({}), json!({ "shop": "replaced" }), json!({})],
+            "c0 renew success, c2 renew canceled",
+        ),
+    ] {
+        let (head, known) = (format!("c{}", parts.len() - 1), statuses(&log).len());
+        let seen = parts.iter().enumerate().map(
+            |(index, parts)| json!({ "commit": format!("c{index}"), "tree": "", "parts": parts }),
+        );
+        host.fetch_after(&head, None, seen.collect());
+        assert!(host.is_behind() && host.catch_up() && !host.is_behind());
+        assert_eq!(statuses(&log)[known..].join(", "), expected);
     }
 }

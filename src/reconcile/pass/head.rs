@@ -8,6 +8,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use super::seen;
 use crate::context::Context;
 use renew_base::maps::IntoMap;
 use renew_base::problem::Problem;
@@ -28,17 +29,19 @@ use renew_stacks::source::target::{TargetChoice, config_path};
 pub(super) fn note(cx: &Context<'_>, repository: &Lock) -> Arc<Head> {
     let (newest, refusal) = newest(cx.worktree.choice);
     let modes = cx.config.here().map(|it| (it.name.as_str(), mode_of(it))).into_map();
-    let stored = Head::load(&cx.state, &cx.config.path);
+    let mut stored = Head::load(&cx.state, &cx.config.path);
     let unnamed = unnamed(cx, newest, stored.as_ref());
     // The stored head is still right if the commit, its refusal, the name clashes and the duty of
     // each service are the same.
-    if let Some(stored) = stored
-        && (&stored.commit, &stored.refusal, &stored.unnamed) == (&newest.id, &refusal, &unnamed)
-        && stored.services.iter().map(|(name, it)| (name.as_str(), it.mode)).eq(modes)
-    {
+    let is_right = |it: &mut Head| {
+        (&it.commit, &it.refusal, &it.unnamed) == (&newest.id, &refusal, &unnamed)
+            && it.services.iter().map(|(name, it)| (name.as_str(), it.mode)).eq(modes)
+    };
+    if let Some(stored) = stored.take_if(is_right) {
         return Arc::new(stored);
     }
-    let head = Head { unnamed, ..describe(cx, newest, refusal) };
+    let mut head = Head { unnamed, ..describe(cx, newest, refusal) };
+    head.seen = seen::after(cx, stored, &head);
     match head.save(&cx.state, &cx.config.path, repository) {
         Ok(()) => answers::announce_change(cx.config),
         Err(problem) => log::debug!("{problem}"),

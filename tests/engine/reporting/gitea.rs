@@ -107,17 +107,19 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     let (_daemon, listener) = sandbox.start_listening();
     let sync = |name: &str| sandbox.control(&format!("POST /services/{name}/sync"), "");
     sync("blog");
-    assert_eq!(gitea.state_with(&readme, "both services run this commit"), "success");
+    assert_eq!(gitea.state_with(&readme, "nothing to deploy"), "success");
     let page = ask(listener, "GET /", "", "").body;
     let link = format!("http://{address}/ops/stacks/commit/{readme}");
     assert!(page.contains(&format!("href=\"{link}\"")) && !page.contains(token), "{page}");
-    shell(&sandbox, &format!("curl -fsS --noproxy '*' {link} >page && grep -q Explain page"));
+    // Gitea shows no commit until it has worked off the first push.
+    let curl = "curl -fsS --noproxy '*' --retry 60 --retry-delay 1 --retry-all-errors";
+    shell(&sandbox, &format!("{curl} {link} >page && grep -q Explain page"));
 
     pass(&sandbox, "blog", 2);
     push(&sandbox, "blog", 2);
     let both = push(&sandbox, "shop", 2);
     sync("blog");
-    assert_eq!(gitea.state_with(&both, "blog runs this commit"), "pending");
+    assert_eq!(gitea.state_with(&both, "deployed to blog"), "pending");
     sync("shop");
     in_verification(&sandbox);
     assert_eq!(gitea.state_with(&both, "shop is being deployed"), "pending");
@@ -131,6 +133,6 @@ fn a_commit_is_green_only_when_all_of_it_runs() {
     assert_eq!(gitea.state_with(&waiting, "renew resume shop"), "pending");
     let revert = push(&sandbox, "shop", 1);
     sandbox.control("POST /services/shop/resume", "");
-    assert_eq!(gitea.state_with(&revert, "both services run this commit"), "success");
+    assert_eq!(gitea.state_with(&revert, "deployed to shop"), "success");
     assert_eq!(gitea.state_with(&waiting, "overtaken"), "failure", "it has never run");
 }

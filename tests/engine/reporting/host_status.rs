@@ -58,7 +58,7 @@ fn each_head_gets_pending_first_and_a_lost_status_comes_again() {
     push(&sandbox, "shop", 2);
     let run = Running::start(sandbox.renew_command(&["sync"], &[("INVOCATION_ID", "1")]));
     in_verification(&sandbox);
-    await_status(&sandbox, "blog runs this commit");
+    await_status(&sandbox, "deployed to blog");
     crash(&sandbox, "shop", 2);
     run.finish().expect(2);
     let mut sent = take(&sandbox);

@@ -22,14 +22,17 @@ const FOLDER: &str = "receivers";
 pub struct ReceiverState {
     format: FileFormat<1>,
     pub alerts: Vec<Alert>,
-    /// The commits whose status is pending, the newest last.
+    /// The pending statuses that no commit's verdict will end, the newest last.
     pub pending: Vec<PendingStatus>,
-    /// The status of the whole host on the newest commit.
+    /// The status of the host on the newest commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<SentStatus>,
     /// The statuses of single services on that commit.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<String, SentStatus>,
+    /// The statuses on earlier commits, for as long as their verdicts may change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<EarlierStatus>,
     /// True once it has taken a message over HTTP, so that its address is known to be right.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_worked: bool,
@@ -48,6 +51,15 @@ pub struct SentStatus {
     /// The time at which the forge has refused it, as for a revoked token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused_at: Option<DateTime<Utc>>,
+}
+
+/// A status on a commit that is not the newest.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EarlierStatus {
+    /// Empty for the status of the host.
+    pub service: String,
+    #[serde(flatten)]
+    pub sent: SentStatus,
 }
 
 /// The identity of an alert.
@@ -101,6 +113,7 @@ impl StateFile for ReceiverState {
         !self.alerts.is_empty()
             || !self.pending.is_empty()
             || self.host.is_some()
+            || !self.earlier.is_empty()
             || self.has_worked
     }
 }
@@ -145,6 +158,7 @@ mod tests {
             include_bytes!("../../../../tests/golden/receiver-v1-host.json"),
             include_bytes!("../../../../tests/golden/receiver-v1-services.json"),
             include_bytes!("../../../../tests/golden/receiver-v1-worked.json"),
+            include_bytes!("../../../../tests/golden/receiver-v1-earlier.json"),
         ] {
             assert_eq!(render(&ReceiverState::parse(text, "f".as_ref()).unwrap()), text);
         }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
+use super::seen::SeenCommit;
 use crate::state::runs::compared::Compared;
 use crate::state::storage::dir::StateDir;
 use crate::state::storage::file::{FileFormat, StateFile};
@@ -39,6 +40,9 @@ pub struct Head {
     pub services: BTreeMap<String, HeadService>,
     /// The input sets from other trees that are the same in this one.
     pub unchanged: BTreeSet<String>,
+    /// The last heads, this one at the end. Empty if its changes are not known, or no forge asks for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub seen: Vec<SeenCommit>,
 }
 
 /// A folder that cannot have its name.
@@ -130,6 +134,7 @@ mod tests {
         for text in [
             &include_bytes!("../../../../tests/golden/newest-v1.json")[..],
             include_bytes!("../../../../tests/golden/newest-v1-unnamed.json"),
+            include_bytes!("../../../../tests/golden/newest-v1-seen.json"),
         ] {
             assert_eq!(render(&File::parse(text, "f".as_ref()).unwrap()), text);
         }
