@@ -303,6 +303,7 @@ mod reporting {
     mod answers;
     pub mod causes;
     mod colours;
+    pub mod commit_status;
     pub mod errors;
     pub mod events;
     mod gitea;

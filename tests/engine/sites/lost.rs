@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::host::{Host, app, impatient, plain_app, report, router, with, wrong_port};
 use super::rounds::{Network, Rounds, Runner};
+use crate::reporting::commit_status::Forge;
 use crate::support::http::ask;
 use crate::support::{text, wait_for};
 
@@ -234,4 +235,15 @@ fn a_kill_during_the_last_wait_forgets_no_site() {
     sync.kill_alone();
     host.sync(2);
     is_lost(&host, "shop");
+}
+
+#[test]
+fn a_lost_site_reddens_the_commit_that_has_lost_it_and_no_later_one() {
+    let Some(host) = Host::with_traefik(&["shop", "blog"]) else { return };
+    let forge = Forge::of(&host.sandbox);
+    lose_shop(&host, "WARN");
+    let author = host.sandbox.root().join("author");
+    let commit = host.sandbox.git(&author, &["rev-parse", "HEAD"]);
+    forge.shows(&forge.deploy("README", "1"), "success: nothing to deploy; older failure in shop");
+    forge.shows(&commit, "failed: shop.test");
 }
