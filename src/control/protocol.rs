@@ -4,7 +4,8 @@ use chrono::{DateTime, Utc};
 use serde::Deserialize;
 
 use renew_base::problem::Problem;
-use renew_core::state::Seen;
+use renew_core::events::JOB;
+use renew_core::state::AsShown;
 
 /// A command to the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl ServiceCommand {
             Self::Order(ServiceOrder::Accept) => ("accept", Vec::new()),
             Self::Order(ServiceOrder::Approve(id)) => ("approve", vec![id.clone()]),
             Self::Order(ServiceOrder::Start) => ("start", Vec::new()),
-            Self::Order(ServiceOrder::Job(name)) => ("job", vec![name.clone()]),
+            Self::Order(ServiceOrder::Job(name)) => (JOB, vec![name.clone()]),
         }
     }
 }
@@ -110,7 +111,7 @@ pub struct Press {
     /// The name of the person.
     pub by: String,
     /// What the page has shown.
-    pub seen: Seen,
+    pub seen: AsShown,
 }
 
 /// The reply to a command.

@@ -78,7 +78,9 @@ pub(super) fn catch_up(config: &Config, post: &Post<'_>) -> Result<(), Miss> {
             let present = Present::read(config, own, post.clock.now());
             let sent =
                 host_status::send(own, post, &present, |own| save(config, post.receiver, own));
-            sent.and(forge::end(&mut own.pending, post, |status| forge::outcome(status, config)))
+            sent.and(forge::end(&mut own.pending, post, config, |status| {
+                forge::outcome(status, config)
+            }))
         }),
     }
 }

@@ -39,13 +39,15 @@ pub(super) fn outcome(status: &PendingStatus, config: &Config) -> Option<CommitS
 pub(super) fn end(
     pending: &mut Vec<PendingStatus>,
     post: &Post<'_>,
+    config: &Config,
     final_state_of: impl Fn(&PendingStatus) -> Option<CommitState>,
 ) -> Result<(), Miss> {
     for status in pending.clone() {
         let Some(state) = final_state_of(&status) else { continue };
         let text =
             if state == CommitState::Success { "deployed" } else { "overtaken by a later commit" };
-        match post.send(&message(post.receiver.kind, &status, state, text)) {
+        let page = config.page_of(config.service(&status.service).map(|it| it.name.as_str()));
+        match post.send(&message(post.receiver.kind, &status, state, text, page.as_deref())) {
             Err(miss) if !is_hopeless(&miss, post) => return Err(miss),
             Ok(()) | Err(_) => pending.retain(|other| *other != status),
         }
@@ -65,6 +67,7 @@ pub(super) fn message(
     status: &PendingStatus,
     state: CommitState,
     text: &str,
+    page: Option<&str>,
 ) -> Message {
     let word = match (state, kind) {
         (CommitState::Success, _) => "success",
@@ -79,7 +82,10 @@ pub(super) fn message(
     };
     // GitHub rejects four-byte characters in a description.
     let text = text.replace(|c: char| c.len_utf8() == 4, "?");
-    let document = json!({ "state": word, "context": status.context, "description": text });
+    let mut document = json!({ "state": word, "context": status.context, "description": text });
+    if let Some(page) = page {
+        document["target_url"] = json!(page);
+    }
     // To GitLab a status is a job, which cannot go from pending to pending.
     let known_as = (kind == NotifyKind::Gitlab && state == CommitState::Pending).then_some(400);
     Message { id: status.commit.clone(), known_as, ..Message::of(document) }

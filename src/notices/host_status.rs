@@ -12,7 +12,7 @@ use super::markup::Markup;
 use renew_base::sys::env::hostname;
 use renew_base::text::sanitize::one_line;
 use renew_core::answers::{CommitState, Verdict, Verdicts};
-use renew_core::config::Config;
+use renew_core::config::{Config, PublicUrl};
 use renew_core::decide::answers::CommitResult;
 use renew_core::state::StateDir;
 use renew_core::state::StoredKey::Known;
@@ -36,6 +36,8 @@ pub(super) struct Present {
     verdicts: Option<Verdicts>,
     /// The statuses of the head by their services; none if the forge does not know that commit.
     of_head: BTreeMap<String, Status>,
+    /// The address of the pages with a login, if there are any.
+    pages: Option<PublicUrl>,
 }
 
 /// A verdict, and its place in the forge.
@@ -59,8 +61,9 @@ impl Present {
         let Some(head) = Head::load(&state, &config.path) else { return Present::default() };
         let verdicts = Verdicts::read(&state, head, now);
         let (head, mut of_head) = (&verdicts.head, BTreeMap::new());
+        let pages = config.web.as_ref().map(|web| web.url.clone());
         if forge::is_unknown_to_forge(&state, &head.commit) {
-            return Present { verdicts: Some(verdicts), of_head };
+            return Present { verdicts: Some(verdicts), of_head, pages };
         }
         let prefix = format!("renew/{}", hostname());
         // A slash would give the name of a service's status.
@@ -85,7 +88,15 @@ impl Present {
         for name in services {
             of_head.extend(Status::at(place(&name), &verdicts).map(|status| (name, status)));
         }
-        Present { verdicts: Some(verdicts), of_head }
+        Present { verdicts: Some(verdicts), of_head, pages }
+    }
+
+    /// The page of the one service that a status is about, or else that of the host.
+    fn page_of(&self, status: &Status) -> Option<String> {
+        let (head, services) = (&self.verdicts.as_ref()?.head, &status.verdict.services);
+        let only =
+            services.first().filter(|it| services.len() == 1 && head.services.contains_key(*it));
+        Some(self.pages.as_ref()?.page_of(only.map(String::as_str)))
     }
 
     /// A verdict does not turn back into a wait, as it would each time that a service is compared anew.
@@ -137,13 +148,20 @@ impl Status {
     }
 
     /// Sends one of the statuses that bring the forge to this one.
-    fn post(&self, post: &Post<'_>, next: &SentStatus) -> Result<(), Miss> {
+    fn post(&self, post: &Post<'_>, present: &Present, next: &SentStatus) -> Result<(), Miss> {
         let state = match next.result {
             Known(CommitResult::Success) => CommitState::Success,
             Known(CommitResult::Failure) => CommitState::Failure,
             _ => CommitState::Pending,
         };
-        post.send(&forge::message(post.receiver.kind, &self.place, state, &next.text))
+        let page = present.page_of(self);
+        post.send(&forge::message(
+            post.receiver.kind,
+            &self.place,
+            state,
+            &next.text,
+            page.as_deref(),
+        ))
     }
 }
 
@@ -192,12 +210,12 @@ pub(super) fn send(
     if !present.of_head.is_empty() {
         retire(own, present);
     }
-    for (name, present) in &present.of_head {
-        while let Some(status) = next(own, present) {
+    for (name, goal) in &present.of_head {
+        while let Some(status) = next(own, goal) {
             own.pending.retain(|it| (&it.context, &it.commit) != (&status.context, &status.commit));
             note(own, name, status.clone());
             save(own);
-            let sent = present.post(post, &status);
+            let sent = goal.post(post, present, &status);
             let refused_at = sent.as_ref().is_err_and(Miss::is_final).then(|| post.clock.now());
             note(own, name, SentStatus { is_confirmed: sent.is_ok(), refused_at, ..status });
             sent?;
@@ -223,7 +241,7 @@ fn send_earlier(
             Step::Send(status) => {
                 own.earlier[index].sent = status.unconfirmed();
                 save(own);
-                match status.post(post, &own.earlier[index].sent) {
+                match status.post(post, present, &own.earlier[index].sent) {
                     Ok(()) => own.earlier[index].sent.is_confirmed = true,
                     Err(miss) if forge::is_hopeless(&miss, post) => drop(own.earlier.remove(index)),
                     Err(miss) => return Err(miss),

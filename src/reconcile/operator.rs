@@ -39,8 +39,8 @@ use renew_core::state::runs::running_change::RunningChange;
 use renew_core::state::runs::wanted_rollback;
 use renew_core::state::sites::KnownSites;
 use renew_core::state::{
-    Attempt, Delays, Hold, OrderStage, Record, Release, RollbackOrder, Seen, ServiceLock, StateDir,
-    cancel_unbegun_restore, releases,
+    AsShown, Attempt, Delays, Hold, OrderStage, Record, Release, RollbackOrder, ServiceLock,
+    StateDir, cancel_unbegun_restore, releases,
 };
 
 /// Clears the quarantine, back-off and hold of a service, so that it follows git again. Returns
@@ -48,7 +48,7 @@ use renew_core::state::{
 ///
 /// # Errors
 /// Fails if another run works on the service, or the state cannot be read or written.
-pub fn retry(config: &Config, service: &str, seen: Option<&Seen>) -> Result<bool, Problem> {
+pub fn retry(config: &Config, service: &str, seen: Option<&AsShown>) -> Result<bool, Problem> {
     let (state, lock) = lock_service(config, service, seen)?;
     let before = state.record(service)?;
     let mut record = before.clone();
@@ -69,7 +69,7 @@ pub fn retry(config: &Config, service: &str, seen: Option<&Seen>) -> Result<bool
 pub fn start(
     config: &Config,
     service: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
     now: DateTime<Utc>,
 ) -> Result<(), Problem> {
     let (state, lock) = lock_service(config, service, seen)?;
@@ -87,7 +87,7 @@ pub fn start(
 pub fn follow(
     config: &Config,
     service: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<Option<Hold>, Problem> {
     let (state, lock) = lock_service(config, service, seen)?;
     let mut record = state.record(service)?;
@@ -112,7 +112,7 @@ fn end_hold(record: &mut Record) -> Option<Hold> {
 pub fn lock_service(
     config: &Config,
     service: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<(StateDir, ServiceLock), Problem> {
     let state = StateDir::at(&config.state_dir);
     state.prepare()?;
@@ -126,7 +126,7 @@ pub fn lock_service(
 fn lock_as_seen(
     state: &StateDir,
     service: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<ServiceLock, Problem> {
     let lock = state.lock_between_ticks(service)?;
     seen.map_or(Ok(()), |seen| seen.check(state, &lock, SystemClock::default().now()))?;
@@ -139,7 +139,7 @@ fn lock_for_rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<(StateDir, ServiceLock, Option<u64>), Problem> {
     // No page offers a rollback during a change, so such a run is not asked.
     if seen.is_some() {
@@ -239,7 +239,7 @@ pub fn rollback(
     config: &Config,
     service: &str,
     release_id: Option<u64>,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
     now: DateTime<Utc>,
 ) -> Result<Release, Problem> {
     let (state, lock, release_id) = lock_for_rollback(config, service, release_id, seen)?;

@@ -58,6 +58,7 @@ pub fn of_host(config: &Config, status: &Overview, visit: Option<&Visit<'_>>) ->
     main += row::LEGEND;
     main += &approvals(aside, status.at);
     main += &lesser_news(aside, status);
+    main += &footer(aside, status);
     let readers = if visit.is_some() { Readers::LoggedIn } else { Readers::Anybody };
     document::refreshing(readers, &format!("{host}: {headline}"), &main, "")
 }
@@ -78,7 +79,7 @@ pub fn of_service(
     let mut main =
         navigation(visit, "<a href=\"/\">All services</a><a href=\"#output\">Output</a>");
     main += &format!("<header><small>renew on {host}</small><h1>{name}</h1></header>\n");
-    main.extend(orders.as_ref().map(Orders::latest));
+    main.extend(orders.as_ref().map(|it| it.latest(aside)));
     main += &conditions(aside, "Needs a human", "bad", &cards.urgent, status.at);
     main += &failing(aside, &cards.failing);
     let mut refusals = status.services.iter().flat_map(|it| &it.record.consent.open);
@@ -117,12 +118,12 @@ fn approvals(aside: Aside<'_>, now: DateTime<Utc>) -> String {
     conditions(aside, "Waits for your approval", "wait", &asking, now)
 }
 
-/// The warnings, the newer tags and the footer.
+/// The warnings and the newer tags.
 fn lesser_news(aside: Aside<'_>, status: &HostStatus) -> String {
     let mut html =
         conditions(aside, "Warnings", "wait", &Vec::from_iter(&status.warnings), status.at);
     html.extend(status.outdated().map(|it| newer_tags(&it, status.at)));
-    html + &footer(aside, status)
+    html
 }
 
 /// What stands above the services. A failure that was undone is only a line in its row.

@@ -29,7 +29,7 @@ use renew_core::config::{Config, Service, Web};
 use renew_core::events::{self, Event};
 use renew_core::state::access::{Access, Person, Reach};
 use renew_core::state::history::ContainerEvidence;
-use renew_core::state::{Seen, StateDir};
+use renew_core::state::{AsShown, StateDir};
 use request::{Form, Route, SessionCookie};
 
 /// The name of the component, and of its threads.
@@ -254,7 +254,7 @@ impl Site {
             button.key == form.get("order") && button.seen.as_str() == form.get("seen")
         };
         let Some(Offer { command, button }) = offers.into_iter().find(is_pressed) else {
-            return Err(refusal(409, &Seen::outdated(name).message));
+            return Err(refusal(409, &AsShown::outdated(name).message));
         };
         match self.backend.order(
             name,

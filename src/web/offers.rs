@@ -6,7 +6,7 @@ use crate::status::page::{Button, Weight};
 use crate::status::time::minute;
 use crate::status::{KeptRelease, ServiceStatus};
 use renew_base::text::sanitize::short_id;
-use renew_core::state::{OrderStage, Release, Seen, StateDir, releases};
+use renew_core::state::{AsShown, OrderStage, Release, StateDir, releases};
 use renew_reconcile::{find_release, find_release_for_data};
 
 /// A button with its command.
@@ -17,7 +17,7 @@ pub struct Offer {
 
 /// The offers of a service. It has none during a deployment, whose end may make any of them wrong.
 pub fn of(state: &StateDir, stored: &ServiceStatus) -> Vec<Offer> {
-    let seen = Seen::of(&stored.record, stored.paused.as_ref(), &stored.answers.sites);
+    let seen = AsShown::of(&stored.record, stored.paused.as_ref(), &stored.answers.sites);
     let mut offers = Offers { stored, seen, all: Vec::new() };
     if stored.paused.is_some() {
         let effect = "The pause ends, and a run begins at once. It deploys what has waited.";
@@ -35,7 +35,7 @@ pub fn of(state: &StateDir, stored: &ServiceStatus) -> Vec<Offer> {
 
 struct Offers<'a> {
     stored: &'a ServiceStatus,
-    seen: Seen,
+    seen: AsShown,
     all: Vec<Offer>,
 }
 

@@ -309,11 +309,14 @@ impl Verdicts {
             (Part::Outrun { .. }, None) => return vec![replaced()],
             // It has been taken down.
             (_, None) => Vec::new(),
-            (Part::Changes | Part::MayChange, Some(own)) => lacks(own, span, alone, part),
+            (Part::Changes, Some(own)) => {
+                lacks(own, span, alone, part, self.unrun_before(span, name))
+            }
+            (Part::MayChange, Some(own)) => lacks(own, span, alone, part, &[]),
             (Part::Extended { .. }, Some(own)) => match own.last_end(alone) {
                 Some(RunEnd::Released) => Vec::new(),
                 Some(RunEnd::RolledBack(why)) => vec![failed(name, why)],
-                Some(RunEnd::Failed(_)) | None => lacks(own, span, alone, part),
+                Some(RunEnd::Failed(_)) | None => lacks(own, span, alone, part, &[]),
             },
             (Part::Outrun { .. }, Some(own)) => match own.last_end(alone) {
                 _ if own.is_deploying_one_of(alone) => {
@@ -326,6 +329,17 @@ impl Verdicts {
         };
         findings.extend(self.of_sites(span, name));
         findings
+    }
+
+    /// The heads before a `span`, from one on whose change of a service never ran; none if the last change
+    /// did run. That one may have been the revert of a failure, which the span has then brought back.
+    fn unrun_before(&self, span: &[SeenCommit], service: &str) -> &[SeenCommit] {
+        let earlier = &self.head.seen[..self.head.seen.len() - span.len()];
+        let mut parts = earlier.iter().enumerate().rev();
+        match parts.find_map(|(index, it)| Some((index, it.parts.as_ref()?.get(service)?))) {
+            Some((index, Part::Replaced)) => &earlier[index..],
+            _ => &[],
+        }
     }
 
     /// The sites of any service that a change of the service of this `name` has lost, or may still lose.
@@ -360,8 +374,14 @@ impl Verdicts {
 }
 
 /// What a service lacks now, as far as the first commit of a `span` answers for it. The service has had no
-/// later change in the heads that are `alone`.
-fn lacks(own: &Evidence, span: &[SeenCommit], alone: &[SeenCommit], part: &Part) -> Vec<Finding> {
+/// later change in the heads that are `alone`. A lack from before the `unrun` heads counts too.
+fn lacks(
+    own: &Evidence,
+    span: &[SeenCommit],
+    alone: &[SeenCommit],
+    part: &Part,
+    unrun: &[SeenCommit],
+) -> Vec<Finding> {
     let (name, mut findings) = (&own.answers.name, Vec::new());
     if own.is_taken_down {
         return findings;
@@ -373,7 +393,7 @@ fn lacks(own: &Evidence, span: &[SeenCommit], alone: &[SeenCommit], part: &Part)
             None if *part == Part::MayChange => own.fails_since.as_ref(),
             since => since,
         };
-        if since.is_some_and(|commit| !has(span, commit)) {
+        if since.is_some_and(|it| !has(span, it) && (unrun.is_empty() || has(unrun, it))) {
             continue;
         }
         let is_shared = part.successor().is_some() && since.is_none_or(|it| !has(alone, it));

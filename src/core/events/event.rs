@@ -17,6 +17,8 @@ use renew_base::problem::Problem;
 
 /// The action of an operator who pauses a service.
 pub const PAUSE: &str = "pause";
+/// That of one who starts a job.
+pub const JOB: &str = "job";
 
 /// Something that happened. Publish it every time: the stream drops repetitions.
 #[derive(Debug, Clone, Copy)]

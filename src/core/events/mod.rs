@@ -19,7 +19,7 @@ mod transitions;
 pub use crate::state::events::event_summary::{Concern, OpenProblem, ServiceTotals};
 pub use condition::LastingProblem;
 pub use disks::disks;
-pub use event::{Aside, PAUSE, Remedy};
+pub use event::{Aside, JOB, PAUSE, Remedy};
 pub use event::{Event, RunDetails, RunEvent};
 pub use findings::{Finding, Findings, Role};
 pub use line::{Audience, EventLevel, EventLine, EventName};

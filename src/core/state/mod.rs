@@ -2,6 +2,7 @@
 //! module each. Files are replaced atomically; a `Lock` parameter proves the right to write.
 
 pub mod access;
+mod as_shown;
 pub mod cache;
 pub mod containers;
 pub mod events;
@@ -17,13 +18,13 @@ pub mod record;
 pub mod releases;
 pub mod repository;
 pub mod runs;
-mod seen;
 pub mod self_update;
 pub mod sites;
 pub mod snapshots;
 mod storage;
 mod stored;
 
+pub use as_shown::AsShown;
 pub use cache::input_set::InputSet;
 pub use cache::{Resolved, UnsetVariable};
 pub use history::History;
@@ -44,7 +45,6 @@ pub use record::projects::{Listened, ProjectRecord, Projects, ServiceRecord, Unl
 pub use record::quarantine::{Forward, Hold, Probation, Quarantine, Quarantines};
 pub use releases::Release;
 pub use repository::local_work::SavedWorkEntry;
-pub use seen::Seen;
 pub use snapshots::{CopyStage, DataCopy, DataRecord};
 pub use storage::dir::{STACKS_MAX, StateDir};
 pub use storage::locks::{JobsLock, ServiceLock};

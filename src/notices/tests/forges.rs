@@ -165,7 +165,7 @@ fn a_pending_status_of_an_earlier_release_is_followed_and_ended() {
             host.post(|post| {
                 assert!(host_status::send(&mut own, post, &present, |_| ()).is_ok());
                 let outcome = |it: &_| forge::outcome(it, &host.config);
-                assert!(forge::end(&mut own.pending, post, outcome).is_ok());
+                assert!(forge::end(&mut own.pending, post, &host.config, outcome).is_ok());
             });
         }
         let expected = format!(

@@ -22,9 +22,10 @@ use renew_clients::connections::Clients;
 use renew_core::config::Service;
 use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey, refusals, wanted};
 use renew_core::state::record::consent::OpenRefusal;
+use renew_core::state::record::pending::PendingChange;
 use renew_core::state::repository::commits;
 use renew_core::state::sites::{KnownSite, KnownSites};
-use renew_core::state::{Record, Seen};
+use renew_core::state::{AsShown, Record};
 use renew_stacks::stack::containment::not_allowed;
 
 /// The accepted refusals of one service.
@@ -58,7 +59,7 @@ pub fn accept(
     clients: &Clients<'_>,
     request: &PassRequest<'_>,
     service: &Service,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<Accepted, Problem> {
     let _run = secrets::SecretScope::open();
     let accepted = with_preview_context(clients, request, |cx, fetch_error| {
@@ -104,7 +105,7 @@ fn branch_refusal(refused: &Problem) -> Refusal {
 /// # Errors
 /// Fails if no plan can be made, another run has the lock, or the state cannot be written. Fails
 /// with `not_allowed` if the only refusals are of a kind that cannot be accepted.
-fn store(cx: &Context<'_>, service: &Service, seen: Option<&Seen>) -> Result<Accepted, Problem> {
+fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<Accepted, Problem> {
     let lock = lock_as_seen(&cx.state, service.name.as_str(), seen)?;
     let scope = RunScope::preview(cx, service);
     let (mut target, mut record) = resolve_only(scope)?;
@@ -115,11 +116,8 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&Seen>) -> Result<Acc
     let service = Arc::clone(&target.service);
     let mut observation = target.observe(scope.with(&service), &record, &[].into())?;
     let open = open_refusals(scope.with(&service), &target, &observation, &record.accepted);
-    // The commit may be newer than the one that the last run has refused.
-    if seen.is_some()
-        && (!is_same(&open, &record.consent.open) || open.iter().any(|it| it.needs_shell))
-    {
-        return Err(Seen::outdated(service.name.as_str()));
+    if seen.is_some() {
+        check_shown(scope, &target, &record, &open)?;
     }
     // A person stops a container to move its data, and accepts the move before the start.
     observation.observed.stopped.clear();
@@ -154,8 +152,33 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&Seen>) -> Result<Acc
     Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
 }
 
-fn is_same(one: &[OpenRefusal], other: &[OpenRefusal]) -> bool {
-    one.iter().map(|it| &it.stake).eq(other.iter().map(|it| &it.stake))
+/// Fails unless a page may accept the `open` refusals. It has shown the `record` of the last run, and
+/// the `target` may be a newer commit.
+fn check_shown(
+    scope: RunScope<'_>,
+    target: &Target,
+    record: &Record,
+    open: &[OpenRefusal],
+) -> Result<(), Problem> {
+    let Record { pending, consent, .. } = record;
+    let has_same_changes =
+        pending.changes.iter().all(|PendingChange { key, target: shown, .. }| {
+            let now = pending.target_of(key, target.desired.service(key), scope.now());
+            shown.as_ref().is_none_or(|shown| shown.sha256 == now.sha256)
+        });
+    let has_same_stakes =
+        open.iter().map(|it| &it.stake).eq(consent.open.iter().map(|it| &it.stake));
+    if has_same_changes && has_same_stakes && open.iter().all(|it| !it.needs_shell) {
+        return Ok(());
+    }
+    let name = scope.name();
+    let message =
+        format!("git has another change of {name} than the page has shown, so nothing was done");
+    Err(Problem::setup(
+        Cause::PageOutdated,
+        message,
+        format!("`renew sync {name}` brings it to the page"),
+    ))
 }
 
 /// The refusals that the command is about. For a page they are those that it has `shown`, beside the

@@ -17,7 +17,7 @@ use renew_base::secrets;
 use renew_base::text::sanitize::one_line;
 use renew_clients::connections::Clients;
 use renew_core::config::Service;
-use renew_core::state::Seen;
+use renew_core::state::AsShown;
 use renew_core::state::record::approvals::{ApprovalRequest, Approved};
 
 /// Approves the change that waits, and returns it. Without an `id`, the change is meant that the
@@ -32,7 +32,7 @@ pub fn approve(
     service: &Service,
     id: Option<&str>,
     approver: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let _run = secrets::SecretScope::open();
     let approved = with_preview_context(clients, request, |cx, fetch_error| {
@@ -51,7 +51,7 @@ fn store(
     service: &Service,
     id: Option<&str>,
     approver: &str,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
 ) -> Result<Option<ApprovalRequest>, Problem> {
     let (name, scope) = (service.name.as_str(), RunScope::preview(cx, service));
     let lock = lock_as_seen(&cx.state, name, seen)?;

@@ -24,7 +24,8 @@ use renew_core::config::Config;
 use renew_core::state::snapshots::restore_target::release_for;
 use renew_core::state::snapshots::{ChosenSnapshots, REPLACES};
 use renew_core::state::{
-    CopyStage, DataCopy, Record, Release, RollbackOrder, Seen, StateDir, known_services, releases,
+    AsShown, CopyStage, DataCopy, Record, Release, RollbackOrder, StateDir, known_services,
+    releases,
 };
 
 /// Like [`super::rollback`], but also restores the snapshot of that release. A service that has
@@ -38,7 +39,7 @@ pub fn rollback_with_data(
     config: &Config,
     name: &str,
     to: Option<u64>,
-    seen: Option<&Seen>,
+    seen: Option<&AsShown>,
     now: DateTime<Utc>,
 ) -> Result<(Release, Vec<DataCopy>), Problem> {
     let (state, lock, to) = super::lock_for_rollback(config, name, to, seen)?;

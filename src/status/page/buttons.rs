@@ -3,7 +3,7 @@
 use super::markup::{as_text, escape, with_code};
 use renew_base::sys::sha256::sha256;
 use renew_core::config::PublicUrl;
-use renew_core::state::Seen;
+use renew_core::state::AsShown;
 use renew_core::state::access::Person;
 
 /// Somebody who has logged in, with what this person can do now.
@@ -24,7 +24,7 @@ pub struct Button {
     pub weight: Weight,
     /// The spellings of its command. It stands beside each piece of advice that has one.
     pub commands: Vec<String>,
-    pub seen: Seen,
+    pub seen: AsShown,
 }
 
 /// How much a press changes.

@@ -3,12 +3,14 @@
 
 use chrono::TimeDelta;
 
-use super::markup::{escape, with_code};
+use super::aside::Aside;
+use super::markup::{escape, with_code, with_commands};
 use super::tone;
+use crate::status::jobs::JobPart;
 use crate::status::time::ago;
 use crate::status::{HostStatus, ServiceStatus};
-use renew_core::decide::outcome::Outcome;
-use renew_core::events::{EventLine, EventName};
+use renew_base::problem::Cause;
+use renew_core::events::{EventLine, EventName, JOB};
 use renew_core::state::StoredKey::Known;
 
 /// The most orders that are listed.
@@ -28,22 +30,33 @@ pub(super) struct Orders<'a> {
 struct Fate {
     class: &'static str,
     words: String,
+    /// What its run has reported.
+    news: String,
+}
+
+impl Fate {
+    fn new(class: &'static str, words: impl Into<String>) -> Fate {
+        Fate { class, words: words.into(), news: String::new() }
+    }
 }
 
 impl Orders<'_> {
-    /// The card of the last order that has asked for a run, while that is news.
-    pub fn latest(&self) -> String {
-        let Some(order) = self.all().find(|it| it.run.is_some()) else { return String::new() };
-        let Fate { class, words } = self.fate(order);
+    /// The card of the last order from a page, while that is news.
+    pub fn latest(&self, aside: Aside<'_>) -> String {
+        let last = self.all().next().filter(|it| it.run.is_some() && it.uid.is_none());
+        let Some(order) = last else { return String::new() };
+        let Fate { class, words, news } = self.fate(order);
         let age = self.status.at - self.of_run(order).last().unwrap_or(order).ts;
         if class != "busy" && age > SHOWN_FOR {
             return String::new();
         }
+        let text = format!("{words} {news}");
         format!(
-            "<article id=\"order\" class=\"{class}{}\" role=\"status\"><p><b>{}</b></p><p>{}</p></article>\n",
+            "<article id=\"order\" class=\"{class}{}\" role=\"status\"><p><b>{}</b></p><p>{}</p>{}</article>\n",
             if age < IN_VIEW_FOR { " recent" } else { "" },
             escape(&order.msg),
-            with_code(&words)
+            with_commands(aside.config, &text),
+            aside.buttons(&text),
         )
     }
 
@@ -62,58 +75,68 @@ impl Orders<'_> {
         }
     }
 
+    /// The newest first.
     fn all(&self) -> impl Iterator<Item = &EventLine> {
         self.lines.iter().rev().filter(|line| line.is(EventName::Operator))
     }
 
+    /// What has followed an order.
     fn of_run<'l>(&'l self, order: &'l EventLine) -> impl Iterator<Item = &'l EventLine> {
-        self.lines.iter().filter(|line| line.run == order.run)
+        self.lines.iter().filter(|line| line.run == order.run && !line.is(EventName::Operator))
     }
 
     fn fate(&self, order: &EventLine) -> Fate {
-        let fate = |class, words: &str| Fate { class, words: words.to_owned() };
-        let Some(end) = self.of_run(order).find(|line| line.is(EventName::RunEnded)) else {
-            let live = self.status.live_of(&self.stored.name);
-            return match live.map(|it| (&it.wanted, it.running.as_ref().map(|run| &run.run))) {
-                Some((_, running)) if running == order.run.as_ref() => fate(
-                    "busy",
-                    &self.stored.answers.progress().unwrap_or("It is under way.".to_owned()),
-                ),
-                Some((wanted, _)) if *wanted == order.run => fate("busy", "It waits for its turn."),
-                _ => fate("wait", "Its result is not known: renew was stopped meanwhile."),
-            };
-        };
-        let failure = self
-            .of_run(order)
-            .find(|it| it.is(EventName::Note) && end.result == Some(Known(Outcome::Skipped)));
-        if let Some(failure) = failure {
-            return fate("bad", &failure.msg);
+        // An order that fails says so with its cause, before its run reports anything.
+        if let Some(first) = self.of_run(order).next().filter(|it| it.is(EventName::Note))
+            && !matches!(Cause::from_key(&first.reason), Cause::Unknown(_))
+        {
+            return Fate::new("bad", &first.msg);
         }
-        let jobs = self.stored.job_parts();
-        let job = jobs.iter().find(|it| {
-            order.reason == "job" && order.msg.ends_with(&format!(": {}", it.compose_service))
-        });
-        match (job, &end.result) {
-            (Some(_), _) if self.all().next().is_some_and(|last| last.seq != order.seq) => {
-                fate("good", "It was started.")
+        let Some(end) = self.of_run(order).find(|line| line.is(EventName::RunEnded)) else {
+            return self.progress(order);
+        };
+        match &end.result {
+            _ if order.reason == JOB => self.of_job(order),
+            Some(Known(result)) => {
+                let report = self.of_run(order).find(|it| it.result.is_some() && it.seq != end.seq);
+                let news = report.map_or("", |line| &line.msg);
+                Fate {
+                    news: news.trim_start_matches(&format!("{result}: ")).to_owned(),
+                    ..Fate::new(
+                        tone::of_run(*result),
+                        format!("Result: {}.", result.name().replace('_', " ")),
+                    )
+                }
             }
-            (Some(job), _) if job.running_since.is_some() => {
-                fate("busy", &job.describe(self.status.at))
-            }
-            (Some(job), _) => job.failure.as_ref().map_or_else(
-                || fate("good", &job.describe(self.status.at)),
-                |why| fate("bad", why),
+            _ => Fate::new("wait", &end.msg),
+        }
+    }
+
+    fn progress(&self, order: &EventLine) -> Fate {
+        let live = self.status.live_of(&self.stored.name);
+        match live.map(|it| (&it.wanted, it.running.as_ref().map(|run| &run.run))) {
+            Some((_, running)) if running == order.run.as_ref() => Fate::new(
+                "busy",
+                self.stored.answers.progress().unwrap_or("It is under way.".to_owned()),
             ),
-            (None, Some(Known(result))) => {
-                let news =
-                    self.of_run(order).find(|line| line.result.is_some() && line.seq != end.seq);
-                let news = news.map(|line| format!(": {}", line.msg)).unwrap_or_default();
-                fate(
-                    tone::of_run(*result),
-                    &format!("Its run has ended as {}{news}.", result.name().replace('_', " ")),
-                )
+            Some((wanted, _)) if *wanted == order.run => {
+                Fate::new("busy", "It waits for its turn.")
             }
-            (None, _) => fate("wait", &end.msg),
+            _ => Fate::new("wait", "Its result is not known: renew was stopped meanwhile."),
+        }
+    }
+
+    /// The state of a job has only its last run, so an earlier order gets no result.
+    fn of_job(&self, order: &EventLine) -> Fate {
+        let is_last = self.all().next().is_some_and(|last| last.seq == order.seq);
+        let (jobs, name) = (self.stored.job_parts(), order.msg.rsplit(' ').next());
+        match jobs.iter().find(|job| is_last && Some(job.compose_service) == name) {
+            None => Fate::new("good", "It was started."),
+            Some(job) if job.running_since.is_some() => {
+                Fate::new("busy", job.describe(self.status.at))
+            }
+            Some(JobPart { failure: Some(why), .. }) => Fate::new("bad", why),
+            Some(job) => Fate::new("good", job.describe(self.status.at)),
         }
     }
 }

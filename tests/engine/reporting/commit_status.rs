@@ -4,6 +4,7 @@ use renew_test_kit::fake_http::{self, Log};
 use serde_json::{Value, json};
 
 use super::shop_and_blog::{crash, in_verification, pass, push, running, stack};
+use crate::change::asking::closed_window;
 use crate::fixtures::shell;
 use crate::support::{Sandbox, text, wait_for};
 
@@ -112,6 +113,36 @@ fn an_older_failure_is_named_and_reddens_no_other_commit() {
 }
 
 #[test]
+fn a_status_links_to_the_page_of_its_service_and_waits_for_a_window_or_an_approval() {
+    let Some(sandbox) = running(json!({})) else { return };
+    let forge = Forge::of(&sandbox);
+    let web = json!({ "url": "https://renew.example.test", "listen": "127.0.0.1:1" });
+    sandbox.amend_config(|config| config["web"] = web);
+    let link = |commit: &str| {
+        let last = forge.log.all().into_iter().rfind(|it| it.line.ends_with(commit));
+        let body: Value = serde_json::from_slice(&last.expect("a status").body).expect("JSON");
+        text(&body, "/target_url").replace("https://renew.example.test", "")
+    };
+    forge.sync();
+    for (label, (key, value)) in
+        [("1", ("windows", json!([closed_window()]))), ("2", ("approval", json!("always")))]
+    {
+        sandbox.amend_config(|config| config["services"][0][key] = value);
+        let waiting = forge.deploy_stack("shop", &labelled(1, label));
+        let readme = forge.deploy("README", label);
+        forge.shows(&waiting, "pending: shop waits");
+        forge.shows(&readme, "success: nothing to deploy");
+        assert_eq!([link(&waiting), link(&readme)], ["/services/shop", "/"]);
+        sandbox.renew(["approve", "shop"]).expect(0);
+        sandbox.renew_with(["sync", "--now"], &[("INVOCATION_ID", "1")]).expect(0);
+        forge.shows(&waiting, "success");
+        sandbox.amend_config(|config| {
+            config["services"][0].as_object_mut().expect("an entry").retain(|it, _| it != key)
+        });
+    }
+}
+
+#[test]
 fn a_change_that_waits_gets_its_verdict_behind_later_commits() {
     let Some(sandbox) = running(json!({})) else { return };
     let forge = Forge::of(&sandbox);
@@ -138,6 +169,14 @@ fn a_change_that_waits_gets_its_verdict_behind_later_commits() {
     forge.shows(&bad, "failed: shop has failed");
     forge.shows(&innocent, "success");
     forge.shows(&last, "success");
+
+    // No run sees the revert, so the failure seems never to have left.
+    sandbox.renew(["pause", "shop"]).expect(0);
+    forge.deploy_stack("shop", &labelled(3, "2"));
+    let again = forge.deploy_stack("shop", &labelled(4, "2"));
+    sandbox.renew(["resume", "shop"]).expect(0);
+    forge.sync();
+    forge.shows(&again, "failed: shop has failed");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread;
+use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -106,14 +107,10 @@ impl Browser {
     /// Waits until a person can read these `words`, and returns all that can be read.
     #[track_caller]
     pub fn shows(&mut self, words: &str) -> String {
-        let (mut last, mut n_looks) = (String::new(), 0);
+        let began = Instant::now();
         wait_for(words, 180, || {
             let all = self.eval("document.body.innerText").as_str().unwrap_or_default().to_owned();
-            n_looks += 1;
-            if n_looks % 200 == 0 && last != all {
-                println!("looking for {words} in:\n{all}");
-                last.clone_from(&all);
-            }
+            assert!(began.elapsed().as_secs() < 120, "no {words} in:\n{all}");
             all.contains(words).then_some(all)
         })
     }

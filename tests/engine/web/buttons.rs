@@ -9,7 +9,7 @@ use crate::support::wait_for;
 fn with_mount(mount: &str) -> Value {
     let mut stack = shop("1");
     stack["services"]["web"]["volumes"][0] = json!(mount);
-    stack["volumes"] = json!({ "data": {}, "b": {}, "c": {} });
+    stack["volumes"] = json!({ "data": {}, "bb": {}, "cc": {} });
     stack
 }
 
@@ -23,9 +23,12 @@ fn a_commit_that_the_page_has_not_seen_is_neither_approved_nor_accepted() {
     let (ann, before) = (pages.visitor("ann --act"), pages.sandbox.ids());
     let mut other = shop("2");
     other["services"]["web"]["environment"]["A"] = json!("1");
+    let mut with_more = with_mount("bb:/data");
+    with_more["services"]["web"]["environment"]["A"] = json!("1");
     for (label, shown, newer, waits) in [
         ("Approve", shop("2"), other, "deferred"),
-        ("Accept", with_mount("b:/data"), with_mount("c:/data"), "refused"),
+        ("Accept", with_mount("bb:/data"), with_more, "refused"),
+        ("Accept", with_mount("bb:/data"), with_mount("cc:/data"), "refused"),
     ] {
         pages.push(&shown);
         assert_eq!(pages.sync(), waits);
@@ -38,7 +41,7 @@ fn a_commit_that_the_page_has_not_seen_is_neither_approved_nor_accepted() {
         assert_eq!(pages.sandbox.ids(), before);
     }
     assert_eq!(pages.press(&ann, &ann.form("Accept")), "changed");
-    assert!(pages.sandbox.container("web")["Mounts"].to_string().contains("shop_c"));
+    assert!(pages.sandbox.container("web")["Mounts"].to_string().contains("shop_cc"));
 }
 
 #[test]
@@ -98,9 +101,9 @@ fn no_button_gives_a_container_the_host_or_deletes_a_database() {
         assert_eq!(ann.post("/services/shop", &forged).status, 409);
         assert_eq!(sandbox.ids(), before);
     };
-    let mut exposing = with_mount("b:/data");
+    let mut exposing = with_mount("bb:/data");
     exposing["services"]["web"]["volumes"].as_array_mut().expect("mounts").push(json!("..:/repo"));
-    pages.push(&with_mount("b:/data"));
+    pages.push(&with_mount("bb:/data"));
     assert_eq!(pages.sync(), "refused");
     let harmless = ann.form("Accept");
     pages.push(&exposing);

@@ -185,7 +185,7 @@ impl Phone {
         self.browser.eval("refresh()");
         self.browser.fits("asking");
         self.browser.key("Enter");
-        self.ends(n_orders, "Its run has ended as changed");
+        self.ends(n_orders, "Result: changed");
         assert_eq!(self.pages.image(), "web:1.1");
         self.notice_with("Cause: retry, asked by ann");
         self.pages.sandbox.renew(["history", "shop"]).shows(&["asked by ann"]);
@@ -193,14 +193,10 @@ impl Phone {
     }
 
     fn goes_back_and_forth(&mut self) {
-        self.press(
-            "Roll back to release 1",
-            "The data stays as it is",
-            "Its run has ended as changed",
-        );
+        self.press("Roll back to release 1", "The data stays as it is", "Result: held");
         assert!(self.pages.image() == "web:1" && self.pages.rows().contains("web:1.1"));
         self.browser.fits("held");
-        self.press("Follow git", "no longer holds", "Its run has ended as changed");
+        self.press("Follow git", "no longer holds", "Result: changed");
         assert_eq!(self.pages.image(), "web:1.1");
         self.pages.sandbox.docker([
             "exec",
@@ -209,43 +205,39 @@ impl Phone {
             "-c",
             "echo late >>/data/rows",
         ]);
-        self.press(
-            "Roll back to release 1 with its data",
-            "is set aside",
-            "Its run has ended as changed",
-        );
+        self.press("Roll back to release 1 with its data", "is set aside", "Result: held");
         assert!(self.pages.image() == "web:1" && !self.pages.rows().contains("late"));
-        self.press("Follow git", "no longer holds", "Its run has ended as changed");
+        self.press("Follow git", "no longer holds", "Result: changed");
     }
 
     fn lets_changes_go_ahead(&mut self) {
         self.pages.push(&shop("2"));
-        self.press("Sync", "A run begins now", "Its run has ended as deferred");
+        self.press("Sync", "A run begins now", "Result: deferred");
         assert_eq!(self.pages.image(), "web:1.1");
-        self.press("Approve", "exactly this change", "Its run has ended as changed");
+        self.press("Approve", "exactly this change", "Result: changed");
         assert_eq!(self.pages.image(), "web:2");
         let mut moved = shop("2");
         (moved["services"]["web"]["volumes"][0], moved["volumes"]) =
             (json!("new:/data"), json!({ "new": {} }));
         self.pages.push(&moved);
-        self.press("Sync", "A run begins now", "Its run has ended as refused");
+        self.press("Sync", "A run begins now", "Result: refused");
         self.browser.fits("refused");
-        self.press("Accept", "carries no data over", "Its run has ended as changed");
+        self.press("Accept", "carries no data over", "Result: changed");
         assert_eq!(self.pages.rows(), "web:2");
     }
 
     fn pauses_starts_and_runs_a_job(&mut self) {
-        self.press("Pause for 2 hours", "heals nothing", "Its run has ended as paused");
+        self.press("Pause for 2 hours", "heals nothing", "Result: paused");
         assert!(
             self.pages.sandbox.renew(["status", "--json", "shop"]).json()["services"][0]["paused"]
                 ["until"]
                 .is_string()
         );
-        self.press("Resume", "The pause ends", "Its run has ended as ok");
+        self.press("Resume", "The pause ends", "Result: ok");
         self.pages.sandbox.docker(["stop", &self.pages.sandbox.ids()["web"][0]]);
         self.pages.sync();
         self.browser.eval("refresh()");
-        self.press("Start", "web will start again", "Its run has ended as changed");
+        self.press("Start", "web will start again", "Result: changed");
         self.pages.sandbox.runs(&["web"]);
         self.press("Run dump", "runs once now", "dump runs in");
         self.browser.shows("last success");

@@ -20,10 +20,10 @@ use renew_base::sys::sha256::sha256;
 
 /// The hash of what a page has shown of one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen(String);
+pub struct AsShown(String);
 
-impl Seen {
-    pub fn of(record: &Record, pause: Option<&Pause>, sites: &KnownSites) -> Seen {
+impl AsShown {
+    pub fn of(record: &Record, pause: Option<&Pause>, sites: &KnownSites) -> AsShown {
         let pending = record.pending.changes.iter();
         let failed = record.quarantine.values().flat_map(|all| all.values().flatten());
         let shown = json!([
@@ -39,7 +39,7 @@ impl Seen {
             (&record.left_networks, &record.spared_by_upgrade),
             Vec::from_iter(sites.losses().map(|(name, ..)| name)),
         ]);
-        Seen(format!("{:.16}", sha256(&shown.to_string())))
+        AsShown(format!("{:.16}", sha256(&shown.to_string())))
     }
 
     pub fn as_str(&self) -> &str {
@@ -58,8 +58,8 @@ impl Seen {
     ) -> Result<(), Problem> {
         let name = lock.service();
         let (pause, sites) = (pause::active(state, name, now)?, KnownSites::of(state, name)?);
-        let is_same = *self == Seen::of(&state.record(name)?, pause.as_ref(), &sites);
-        if is_same { Ok(()) } else { Err(Seen::outdated(name)) }
+        let is_same = *self == AsShown::of(&state.record(name)?, pause.as_ref(), &sites);
+        if is_same { Ok(()) } else { Err(AsShown::outdated(name)) }
     }
 
     /// The problem of an order from a page that no longer shows the truth.
