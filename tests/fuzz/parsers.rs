@@ -145,6 +145,7 @@ const OTHERS: &[(&str, &[&str])] = &[
         "splits a list of paths, and only hashes their metadata",
         &["clients/git/worktree/fingerprint.rs"],
     ),
+    ("compares two versions of a file by their lines", &["stacks/resolve/tree_change.rs"]),
     ("picks ids from git's log of a branch, which git then checks", &["clients/git/repair.rs"]),
     ("drops the lines that have the mark of ciphertext", &["stacks/stack/dry_run/copy.rs"]),
     ("hands on the end of a file, to be searched for a mark", &["clients/git/objects/ending.rs"]),

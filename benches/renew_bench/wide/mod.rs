@@ -3,6 +3,7 @@
 
 mod engine;
 mod files;
+mod pages;
 mod stacks;
 
 use std::cell::{Cell, RefCell};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Needs, PULL_AND_UP, Trial};
+use super::{Needs, PULL_AND_UP, Trial, pages};
 use crate::support::http::{ask, signature};
 use crate::support::wait_for;
 
@@ -49,6 +49,7 @@ pub fn many_stacks(trial: &Trial) {
     trial.add("validate --compose", Needs::All, check, Some(reading));
     let rollback = trial.cost(&|| drop(sandbox.renew(["rollback", "app"]).expect(0)));
     trial.add("rollback app", Needs::Nothing, rollback, None);
+    pages::measure(trial, Needs::All, Needs::Nothing);
     routes(trial);
 }
 
@@ -105,6 +106,11 @@ pub fn secrets(trial: &Trial) {
     trial.settled("a settled sync", Needs::Nothing);
     trial.view("plan", Needs::All, Some("docker compose config"));
     trial.view("doctor", Needs::All, None);
+    trial.push(
+        "env_file: .env, command: [sh, -c, 'busybox env; exec sleep 9999'], stop_grace_period: 0s",
+    );
+    trial.sync();
+    pages::measure(trial, Needs::Nothing, Needs::All);
 }
 
 pub fn events(trial: &Trial) {
@@ -114,4 +120,5 @@ pub fn events(trial: &Trial) {
     for command in ["why app", "status"] {
         trial.view(command, Needs::Nothing, None);
     }
+    pages::measure(trial, Needs::Nothing, Needs::Nothing);
 }

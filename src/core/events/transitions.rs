@@ -5,6 +5,7 @@ mod asides;
 mod deferral;
 mod endings;
 pub(super) mod watched;
+mod wording;
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,6 @@ use super::event::{Event, RunEvent};
 use super::line::{Audience, EventLine, EventName};
 use super::title::{self, Deed, Ending};
 use crate::config::Config;
-use crate::decide::next_command::NextCommand;
 use crate::decide::outcome::Outcome;
 use crate::events::EventLevel;
 use crate::state::StoredKey::Known;
@@ -121,7 +121,7 @@ impl<'a> News<'a> {
             }
             Event::Delivery { receiver, failure } => self.delivery(receiver, failure),
         }
-        self.lines.iter_mut().chain(&mut self.repeated).for_each(polish);
+        self.lines.iter_mut().chain(&mut self.repeated).for_each(wording::polish);
     }
 
     fn run(&mut self, run: &RunEvent<'_>) {
@@ -462,21 +462,6 @@ impl<'a> News<'a> {
             url: config.page_of(service),
             ..EventLine::new(name, message, config, host, now)
         }
-    }
-}
-
-/// Words a line for its reader. The words by which a problem is known stay as they are.
-fn polish(line: &mut EventLine) {
-    let Some(service) = &line.service else {
-        let title =
-            title::of_host(&Cause::from_key(&line.reason)).filter(|_| line.is(EventName::Failed));
-        line.title = line.title.take().or(title.map(str::to_owned));
-        return;
-    };
-    for next in
-        NextCommand::ALL.iter().filter(|next| line.resolution.contains(&next.command(service)))
-    {
-        line.msg = next.leave_out(&line.msg, service);
     }
 }
 

@@ -6,12 +6,12 @@ use chrono::TimeDelta;
 use super::aside::Aside;
 use super::markup::{escape, with_code, with_commands};
 use super::tone;
-use crate::status::jobs::JobPart;
 use crate::status::time::ago;
 use crate::status::{HostStatus, ServiceStatus};
 use renew_base::problem::Cause;
 use renew_core::events::{EventLine, EventName, JOB};
 use renew_core::state::StoredKey::Known;
+use renew_core::state::jobs::Job;
 
 /// The most orders that are listed.
 const LISTED_MAX: usize = 10;
@@ -96,7 +96,7 @@ impl Orders<'_> {
             return self.progress(order);
         };
         match &end.result {
-            _ if order.reason == JOB => self.of_job(order),
+            _ if order.reason == JOB => self.of_job(order, end),
             Some(Known(result)) => {
                 let report = self.of_run(order).find(|it| it.result.is_some() && it.seq != end.seq);
                 let news = report.map_or("", |line| &line.msg);
@@ -127,16 +127,19 @@ impl Orders<'_> {
     }
 
     /// The state of a job has only its last run, so an earlier order gets no result.
-    fn of_job(&self, order: &EventLine) -> Fate {
-        let is_last = self.all().next().is_some_and(|last| last.seq == order.seq);
-        let (jobs, name) = (self.stored.job_parts(), order.msg.rsplit(' ').next());
-        match jobs.iter().find(|job| is_last && Some(job.compose_service) == name) {
-            None => Fate::new("good", "It was started."),
-            Some(job) if job.running_since.is_some() => {
-                Fate::new("busy", job.describe(self.status.at))
+    fn of_job(&self, order: &EventLine, end: &EventLine) -> Fate {
+        let is_own = |began| (order.ts..=end.ts).contains(&began);
+        for Job { key, running, last, .. } in &self.stored.jobs {
+            let name = &key.service;
+            if running.as_ref().is_some_and(|it| is_own(it.since)) {
+                return Fate::new("busy", format!("{name} runs."));
             }
-            Some(JobPart { failure: Some(why), .. }) => Fate::new("bad", why),
-            Some(job) => Fate::new("good", job.describe(self.status.at)),
+            match last.as_ref().filter(|it| is_own(it.began)).map(|it| &it.failure) {
+                Some(Some(why)) => return Fate::new("bad", format!("{name} {why}.")),
+                Some(None) => return Fate::new("good", format!("{name} has succeeded.")),
+                None => {}
+            }
         }
+        Fate::new("idle", "It was started.")
     }
 }

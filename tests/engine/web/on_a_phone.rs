@@ -239,8 +239,7 @@ impl Phone {
         self.browser.eval("refresh()");
         self.press("Start", "web will start again", "Result: changed");
         self.pages.sandbox.runs(&["web"]);
-        self.press("Run dump", "runs once now", "dump runs in");
-        self.browser.shows("last success");
+        self.press("Run dump", "runs once now", "dump has succeeded");
         assert_eq!(
             fs::read_to_string(self.pages.sandbox.root().join("out/dumps")).expect("a run"),
             "ran\n"
