@@ -134,6 +134,15 @@ fn grant(
         let resolution = "set web.url and web.listen first; docs/web.md has an example";
         Problem::setup(Cause::Config, "the pages with a login are off", resolution)
     })?;
+    // Without this, a forgotten name would give access to everything.
+    if config.service(name).is_some() {
+        let message = format!("{name} is a service, and the person comes first");
+        return Err(Problem::setup(
+            Cause::Config,
+            message,
+            "name the person otherwise than any service",
+        ));
+    }
     for service in services {
         load::service(config, service)?;
     }

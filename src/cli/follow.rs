@@ -20,7 +20,7 @@ pub(super) const COMMAND: Command = Command {
 const HELP: &str = "Usage: renew [--config PATH] follow NAME [--json]
 
 Ends the hold that `renew rollback` put on service NAME, says what it will
-deploy, and syncs the service. A change that renew saw fail stays quarantined
+deploy, and syncs the service. A change that renew has quarantined stays so
 and is not tried again; `renew retry` does that. A rollback or restore that has
 not begun is called off.
 

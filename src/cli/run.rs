@@ -238,14 +238,11 @@ fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobRes
         let clients = clients(&CLOCK, &job.config, job.stop.clone());
         daemon::carry_out(order, &job.config, &job.service, &job.run, &clients)
     });
-    let job = &match sequel {
-        Sequel::Run => job.clone(),
-        // The order has met a fault, which must not wait for the next tick.
-        Sequel::Nothing if job.fault.load(Ordering::SeqCst) => {
-            RunJob { trigger: Trigger::Engine, attribution: None, ..job.clone() }
-        }
-        Sequel::Nothing => return JobResult::NoRun,
-        Sequel::Failure(problem) => {
+    let job = &match (sequel, job.beside_order) {
+        (Sequel::Run, _) => job.clone(),
+        (Sequel::Nothing, Some(trigger)) => RunJob { trigger, attribution: None, ..job.clone() },
+        (Sequel::Nothing, None) => return JobResult::NoRun,
+        (Sequel::Failure(problem), _) => {
             return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
         }
     };

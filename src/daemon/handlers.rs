@@ -172,7 +172,10 @@ impl Daemon<'_> {
         details.extend(matches!(caller, Caller::User(_)).then(|| format!("run {run} is queued")));
         let detail = details.join("; ");
         self.announce(Some(&run), operator_event(&caller, action, Some(&service), &detail));
-        self.on(SchedulerEvent::Wanted(service.clone()));
+        self.on(match caller {
+            Caller::User(_) => SchedulerEvent::Wanted(service.clone()),
+            Caller::Page(_) => SchedulerEvent::Pressed(service.clone()),
+        });
         Reply::Accepted { service, run }
     }
 

@@ -323,7 +323,8 @@ impl Daemon<'_> {
     }
 
     fn start(&mut self, service: String, trigger: Trigger) {
-        let precedes_splay = trigger == Trigger::Engine && !self.scheduler.heals(&service);
+        let (order, heals) = (self.orders.remove(&service), self.scheduler.heals(&service));
+        let precedes_splay = trigger == Trigger::Engine && !heals && order.is_none();
         if precedes_splay
             && !History::awaits_nothing(&StateDir::at(&self.config.state_dir), &service)
         {
@@ -334,7 +335,8 @@ impl Daemon<'_> {
         let restart = if restarted.is_some() { Restart::Done } else { Restart::Allowed };
         // It may now stand in for a tick or a request, so it has to ask the remote.
         let trigger = restarted.as_ref().map_or(trigger, |run| run.trigger.max(Trigger::Schedule));
-        let order = self.orders.remove(&service);
+        let beside_order = Some(trigger).filter(|it| *it != Trigger::Press);
+        let trigger = if order.is_some() { Trigger::Wanted } else { trigger };
         let attribution = order.as_ref().and_then(Order::attribution);
         let attribution = attribution.or_else(|| restarted?.attribution);
         let id = self.runs.begins(&service, trigger.name(), self.clock.now());
@@ -352,7 +354,7 @@ impl Daemon<'_> {
         self.jobs.insert(service.clone(), active);
         let config = Arc::clone(&self.config);
         let moved = Arc::clone(&self.has_fetched_newer_config);
-        let fault = Arc::new(AtomicBool::new(self.scheduler.heals(&service)));
+        let fault = Arc::new(AtomicBool::new(heals));
         self.faults.insert(service.clone(), Arc::clone(&fault));
         let (inbox, name) = (self.sender.clone(), service.clone());
         // The inbox is closed once the daemon has stopped.
@@ -361,6 +363,7 @@ impl Daemon<'_> {
             service: service.clone(),
             run: id,
             order,
+            beside_order,
             attribution,
             config,
             trigger,

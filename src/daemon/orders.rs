@@ -26,9 +26,11 @@ impl Order {
         self.command.words().0
     }
 
-    /// Says for the history who has pressed its button.
+    /// Says for the history who has pressed its button. An approval has the name itself.
     pub fn attribution(&self) -> Option<String> {
-        Some(format!("{}, asked by {}", self.verb(), self.press.as_ref()?.by))
+        let is_approval = matches!(self.command, ServiceCommand::Order(ServiceOrder::Approve(_)));
+        let press = self.press.as_ref().filter(|_| !is_approval)?;
+        Some(format!("{}, asked by {}", self.verb(), press.by))
     }
 }
 
@@ -87,9 +89,13 @@ pub fn carry_out(
             Sequel::Nothing
         }
         Ok(()) => Sequel::Run,
+        Err(problem) if order.press.is_some() => {
+            note(problem.cause.key(), &format!("Nothing was done: {problem}"));
+            Sequel::Nothing
+        }
         Err(problem) => {
             note(problem.cause.key(), &format!("no {}: {problem}", order.verb()));
-            if order.press.is_some() { Sequel::Nothing } else { Sequel::Failure(problem) }
+            Sequel::Failure(problem)
         }
     }
 }
@@ -105,13 +111,16 @@ fn apply(
     let (service, now) = (config.service_here(name)?, clients.clock.now());
     let (seen, by) = press.as_ref().map(|press| (&press.seen, press.by.as_str())).unzip();
     let request = PassRequest { services: vec![service], ..PassRequest::for_all(config) };
-    let pause = |terms| {
+    let pause = |terms: Option<&PauseTerms>| {
         let _lock = lock_service(config, name, seen)?;
         set_pause(config, name, terms, clients.clock).map_err(|(_, problem)| problem)
     };
     let order = match command {
         ServiceCommand::Sync => return lock_service(config, name, seen).map(drop),
-        ServiceCommand::Pause(terms) => return pause(Some(terms)),
+        ServiceCommand::Pause(terms) => {
+            let reason = by.map(|name| format!("asked by {name}"));
+            return pause(Some(&PauseTerms { reason, ..terms.clone() }));
+        }
         ServiceCommand::Resume => return pause(None),
         ServiceCommand::Order(order) => order,
     };

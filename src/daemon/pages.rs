@@ -35,7 +35,9 @@ impl Pages {
 
     /// Starts, restarts or stops the component as `config` says.
     pub fn follow(self: &Arc<Self>, supervisor: &mut Supervisor, config: &Config) {
-        supervisor.ensure(web::NAME, config.web.as_ref().map(|web| format!("{web:?}")), || {
+        // The origin may have the name of the host in it, which can come late.
+        let setting = config.web.as_ref().map(|it| format!("{} {}", it.listen, it.url.origin()));
+        supervisor.ensure(web::NAME, setting, || {
             let (pages, settings) = (Arc::clone(self), config.web.clone());
             Box::new(move |ending, ready| match &settings {
                 Some(settings) => web::serve(settings, pages.clone(), ending, ready),

@@ -25,6 +25,8 @@ pub struct RunJob {
     pub run: String,
     /// An operator's order that is carried out first.
     pub order: Option<Order>,
+    /// What else has asked for a run, and gets it even if the order leads to none.
+    pub beside_order: Option<Trigger>,
     /// Who has asked for the run on a page, in words. It outlasts a restart of the run.
     pub attribution: Option<String>,
     /// The configuration of the run.

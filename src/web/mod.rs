@@ -165,9 +165,7 @@ impl Site {
         };
         match (route.ok_or_else(not_found)?, is_post) {
             (Route::Host, false) => Ok(self.host_page(&config, person)),
-            (Route::Service(name), false) => {
-                Ok(self.service_page(&config, person, service(&name)?))
-            }
+            (Route::Service(name), false) => self.service_page(&config, person, &name),
             (Route::Service(name), true) => self.press(&config, person, service(&name)?, form),
             (Route::Output(name), false) => self.output(&config, person, service(&name)?, head),
             (Route::Login | Route::Logout, false) => Ok(see_other(&Route::Host)),
@@ -200,18 +198,19 @@ impl Site {
         html(200, page::of_host(config, &overview, Some(&visit)))
     }
 
-    fn service_page(
-        &self,
-        config: &Arc<Config>,
-        person: &Person,
-        service: &Service,
-    ) -> ServerResponse {
-        let name = service.name.as_str();
+    /// A service that has left keeps its page while it has recent events, since their notices link to it.
+    fn service_page(&self, config: &Arc<Config>, person: &Person, name: &str) -> Answer {
+        if !person.services.has(name) {
+            return Err(not_found());
+        }
         let (overview, offers) = self.look(config, person, Some(name));
         // These are read last: a run that the overview lacks has its last line by now.
         let lines = events::recent_of(&StateDir::at(&config.state_dir), name);
+        if config.service_here(name).is_err() && lines.as_ref().is_ok_and(Vec::is_empty) {
+            return Err(not_found());
+        }
         let visit = Visit { person, buttons: offers.iter().map(|it| &it.button).collect() };
-        html(200, page::of_service(config, &overview, &visit, name, lines.as_deref()))
+        Ok(html(200, page::of_service(config, &overview, &visit, name, lines.as_deref())))
     }
 
     /// What a person may see and do of one service, or else of the host.
@@ -254,7 +253,7 @@ impl Site {
             button.key == form.get("order") && button.seen.as_str() == form.get("seen")
         };
         let Some(Offer { command, button }) = offers.into_iter().find(is_pressed) else {
-            return Err(refusal(409, &AsShown::outdated(name).message));
+            return Err(refusal(409, &format!("Nothing was done: {}", AsShown::outdated(name))));
         };
         match self.backend.order(
             name,

@@ -136,7 +136,7 @@ impl Offers<'_> {
             || record.order.as_ref().is_some_and(|it| it.stage == OrderStage::Open)
         {
             let effect = [
-                "The rollback no longer holds. A version that has failed is not tried again.",
+                "The rollback no longer holds. The version that it has left comes back, unless git has another by now or renew has quarantined it.",
                 &newest,
             ];
             self.add(order(ServiceOrder::Follow), "Follow git", effect, Weight::Change);
@@ -144,7 +144,7 @@ impl Offers<'_> {
         let stopped = Vec::from_iter(self.stored.stops().iter().map(|it| it.key.service.as_str()));
         if !stopped.is_empty() {
             let effect = format!(
-                "{} will start again, with any change that has waited.",
+                "{} will start again, with any change that has waited only for that.",
                 stopped.join(", ")
             );
             let button = self.add(order(ServiceOrder::Start), "Start", [effect], Weight::Change);
@@ -193,7 +193,7 @@ impl Offers<'_> {
             )];
             for image in kept.iter().filter(|it| it.id == *id).flat_map(|it| &it.other_images) {
                 let reference = image.declared.as_deref().unwrap_or(short_id(&image.image_id));
-                effect.push(format!("{} gets {reference}.", image.compose_service));
+                effect.push(format!("{} gets the image {reference}.", image.compose_service));
             }
             let commands = |is_usual: bool, option: &str| {
                 let named = format!("renew rollback {name} --to {id}{option}");
@@ -206,7 +206,7 @@ impl Offers<'_> {
             if *id < record.release || usual == Some(*id) {
                 let (order, label) =
                     (ServiceOrder::Rollback(Some(*id)), format!("Roll back to release {id}"));
-                let effect = effect.iter().map(String::as_str).chain(["The data stays as it is."]);
+                let effect = effect.iter().map(String::as_str).chain(["No data goes back."]);
                 self.add(ServiceCommand::Order(order), &label, effect, Weight::Grave).commands =
                     commands(usual == Some(*id), "");
             }

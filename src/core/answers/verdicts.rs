@@ -285,8 +285,10 @@ impl Verdicts {
     }
 
     fn is_changed(&self, service: &str, part: &Part) -> bool {
-        *part != Part::MayChange
-            || self.evidence.get(service).is_some_and(|it| it.answers.is_changed)
+        let own = self.evidence.get(service);
+        // A comment in a stack that has failed deploys nothing.
+        *part != Part::MayChange && own.is_none_or(|it| !it.has_failed)
+            || own.is_some_and(|it| it.answers.is_changed)
     }
 
     fn of_refusal(&self, seen: &SeenCommit) -> Vec<Finding> {

@@ -270,6 +270,7 @@ fn read_document(
         }
     };
     let workers = reader.count("workers").and_then(|count| usize::try_from(count).ok());
+    let listen = listen::read(&mut reader, &dir);
     let config = Config {
         instance: host::read_instance(&mut reader, &absolute),
         heal_on_events: reader.flag_or_default("heal_on_events"),
@@ -278,8 +279,8 @@ fn read_document(
         workers: workers.unwrap_or(n_services.unwrap_or(usize::MAX).clamp(1, 4)),
         docker: host::read_docker(&mut reader, &dir),
         control_socket: host::read_socket(&mut reader, &dir, &state_dir, state_place.as_ref()),
-        listen: listen::read(&mut reader, &dir),
-        web: web::read(&mut reader),
+        web: web::read(&mut reader, listen.as_ref()),
+        listen,
         notify: notify::read(&mut reader, &dir),
         heartbeat: host::read_heartbeat(&mut reader),
         retention: host::read_retention(&mut reader),

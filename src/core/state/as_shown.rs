@@ -64,8 +64,14 @@ impl AsShown {
 
     /// The problem of an order from a page that no longer shows the truth.
     pub fn outdated(service: &str) -> Problem {
-        let message =
-            format!("{service} has changed since the page showed this, so nothing was done");
+        let message = format!("{service} has changed since the page showed this");
         Problem::setup(Cause::PageOutdated, message, "look at the page again")
+    }
+
+    /// The same if the page shows what the last run has found, and git or a registry has moved on since.
+    pub fn overtaken(service: &str) -> Problem {
+        let message = format!("{service} has another change by now than the page has shown");
+        let resolution = format!("`renew sync {service}` brings it to the page");
+        Problem::setup(Cause::PageOutdated, message, resolution)
     }
 }

@@ -171,14 +171,7 @@ fn check_shown(
     if has_same_changes && has_same_stakes && open.iter().all(|it| !it.needs_shell) {
         return Ok(());
     }
-    let name = scope.name();
-    let message =
-        format!("git has another change of {name} than the page has shown, so nothing was done");
-    Err(Problem::setup(
-        Cause::PageOutdated,
-        message,
-        format!("`renew sync {name}` brings it to the page"),
-    ))
+    Err(AsShown::overtaken(scope.name()))
 }
 
 /// The refusals that the command is about. For a page they are those that it has `shown`, beside the

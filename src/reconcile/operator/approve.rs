@@ -75,10 +75,10 @@ fn store(
         .filter(|it| waiting.as_ref().is_none_or(|now| now.id != *it))
     {
         let is_given = waiting.is_none() && approvals.given.iter().any(|it| it.id == intended_id);
-        return if is_given {
-            Ok(None)
-        } else {
-            Err(outdated(name, &intended_id, waiting.as_ref()))
+        return match seen {
+            _ if is_given => Ok(None),
+            Some(_) => Err(AsShown::overtaken(name)),
+            None => Err(outdated(name, &intended_id, waiting.as_ref())),
         };
     }
     let Some(waiting) = waiting else { return Ok(None) };

@@ -22,7 +22,7 @@ const IN_VIEW_FOR: TimeDelta = TimeDelta::seconds(30);
 /// The orders among the events of a service.
 pub(super) struct Orders<'a> {
     pub status: &'a HostStatus,
-    pub stored: &'a ServiceStatus,
+    pub service: &'a str,
     pub lines: &'a [EventLine],
 }
 
@@ -47,7 +47,11 @@ impl Orders<'_> {
         let Some(order) = last else { return String::new() };
         let Fate { class, words, news } = self.fate(order);
         let age = self.status.at - self.of_run(order).last().unwrap_or(order).ts;
-        if class != "busy" && age > SHOWN_FOR {
+        let is_superseded = self
+            .lines
+            .iter()
+            .any(|it| it.seq > order.seq && it.run != order.run && it.change.is_some());
+        if class != "busy" && (age > SHOWN_FOR || is_superseded) {
             return String::new();
         }
         let text = format!("{words} {news}");
@@ -75,6 +79,11 @@ impl Orders<'_> {
         }
     }
 
+    /// `None` if the service has left, or cannot be read.
+    fn stored(&self) -> Option<&ServiceStatus> {
+        self.status.services.first()
+    }
+
     /// The newest first.
     fn all(&self) -> impl Iterator<Item = &EventLine> {
         self.lines.iter().rev().filter(|line| line.is(EventName::Operator))
@@ -99,7 +108,10 @@ impl Orders<'_> {
             _ if order.reason == JOB => self.of_job(order, end),
             Some(Known(result)) => {
                 let report = self.of_run(order).find(|it| it.result.is_some() && it.seq != end.seq);
-                let news = report.map_or("", |line| &line.msg);
+                // A failure that was known before gets no line.
+                let known = self.stored().and_then(ServiceStatus::error).map(|it| &it.message);
+                let news = report.map(|line| &line.msg).or(known).map_or("", String::as_str);
+                let news = news.rsplit_once(" (after ").map_or(news, |(news, _)| news);
                 Fate {
                     news: news.trim_start_matches(&format!("{result}: ")).to_owned(),
                     ..Fate::new(
@@ -113,11 +125,13 @@ impl Orders<'_> {
     }
 
     fn progress(&self, order: &EventLine) -> Fate {
-        let live = self.status.live_of(&self.stored.name);
+        let live = self.status.live_of(self.service);
         match live.map(|it| (&it.wanted, it.running.as_ref().map(|run| &run.run))) {
             Some((_, running)) if running == order.run.as_ref() => Fate::new(
                 "busy",
-                self.stored.answers.progress().unwrap_or("It is under way.".to_owned()),
+                self.stored()
+                    .and_then(|it| it.answers.progress())
+                    .unwrap_or("It is under way.".to_owned()),
             ),
             Some((wanted, _)) if *wanted == order.run => {
                 Fate::new("busy", "It waits for its turn.")
@@ -129,7 +143,7 @@ impl Orders<'_> {
     /// The state of a job has only its last run, so an earlier order gets no result.
     fn of_job(&self, order: &EventLine, end: &EventLine) -> Fate {
         let is_own = |began| (order.ts..=end.ts).contains(&began);
-        for Job { key, running, last, .. } in &self.stored.jobs {
+        for Job { key, running, last, .. } in self.stored().iter().flat_map(|it| &it.jobs) {
             let name = &key.service;
             if running.as_ref().is_some_and(|it| is_own(it.since)) {
                 return Fate::new("busy", format!("{name} runs."));

@@ -19,7 +19,9 @@ document.addEventListener("submit", async event => {
   refresh();
 });
 async function followOrder() {
-  for (;; await sleep(1000)) if (document.querySelector("#order.busy")) await refresh();
+  for (;; await sleep(1000)) {
+    if (!document.hidden && document.querySelector("#order.busy")) await refresh();
+  }
 }
 // Brings the output of each container up to date. One that is scrolled up or selected keeps its text.
 // Returns false if there was such a one.

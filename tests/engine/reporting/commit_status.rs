@@ -94,6 +94,8 @@ fn an_older_failure_is_named_and_reddens_no_other_commit() {
     for path in ["README", "blog/README"] {
         forge.shows(&forge.deploy(path, "1"), "success: nothing to deploy; older failure in blog");
     }
+    let commented = forge.deploy("blog/compose.yaml", &format!("{:#}\n# why", stack("blog", 2)));
+    forge.shows(&commented, "success: nothing to deploy; older failure in blog");
     pass(&sandbox, "shop", 2);
     push(&sandbox, "shop", 2);
     forge.shows(&forge.deploy("README", "2"), "success: deployed to shop; older failure in blog");

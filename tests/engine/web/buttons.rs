@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::pages::{Pages, Visitor, shop};
+use super::pages::{Pages, Visitor, between, shop};
 use crate::change::asking::events;
 use crate::support::wait_for;
 
@@ -35,7 +35,9 @@ fn a_commit_that_the_page_has_not_seen_is_neither_approved_nor_accepted() {
         let form = ann.form(label);
         pages.push(&newer);
         assert_eq!(pages.press(&ann, &form), "skipped");
-        assert!(ann.reads("/services/shop").contains(&format!("<p>no {}: ", label.to_lowercase())));
+        let html = ann.reads("/services/shop");
+        let card = between(&html, "id=\"order\"", "</article>");
+        assert!(card.contains("Nothing was done") && card.contains("Confirm: Sync"), "{card}");
         assert_eq!(pages.sync(), waits);
         assert_eq!(ann.post("/services/shop", &form).status, 409);
         assert_eq!(pages.sandbox.ids(), before);
@@ -52,7 +54,7 @@ fn an_order_is_judged_when_its_turn_comes() {
     assert_eq!(pages.sync(), "changed");
     let (ann, sandbox) = (pages.visitor("ann --act"), &pages.sandbox);
     // A run that waits for the repository has not begun to change anything.
-    let behind_a_run = |form: &str, meanwhile: &dyn Fn()| {
+    let behind_a_run = |form: &str, meanwhile: &dyn Fn(), result: &str| {
         let lock =
             std::fs::File::create(sandbox.root().join(sandbox.fill("SANDBOX/.git/renew.lock")));
         let lock = lock.expect("the lock of the repository");
@@ -66,20 +68,26 @@ fn an_order_is_judged_when_its_turn_comes() {
         let run = pages.last_order()["run"].take();
         meanwhile();
         drop(lock);
-        assert_eq!(pages.result_of(&run), "skipped");
+        assert_eq!(pages.result_of(&run), result);
         events(sandbox, "note").into_iter().rfind(|it| it["run"] == run).expect("its reason")["msg"]
             .to_string()
     };
     let (form, mut next) = (ann.form("Roll back to release 1"), shop("1.1"));
     next["services"]["web"]["environment"]["A"] = json!("1");
     pages.push(&next);
-    assert!(behind_a_run(&form, &|| {}).contains("has changed since the page showed this"));
+    assert!(
+        behind_a_run(&form, &|| {}, "skipped").contains("has changed since the page showed this")
+    );
     assert!(pages.image() == "web:1.1" && sandbox.has_env("web", "A=1"));
 
     let form = ann.form("Roll back to release 1");
     sandbox.commit(&[("README", "news")], "Unrelated");
-    let revoke = || drop(sandbox.renew(["access", "revoke", "ann"]).expect(0));
-    assert!(behind_a_run(&form, &revoke).contains("ann may no longer act"));
+    // Another request for that run is served although the order is not.
+    let revoke = || {
+        sandbox.renew(["access", "revoke", "ann"]).expect(0);
+        sandbox.control("POST /services/shop/sync", "");
+    };
+    assert!(behind_a_run(&form, &revoke, "ok").contains("ann may no longer act"));
     assert_eq!(pages.image(), "web:1.1");
 }
 
@@ -143,4 +151,19 @@ fn a_job_deploys_nothing_and_shows_its_failure() {
         html.split("<h2>Services").next().expect("cards").contains("Confirm: Run dump"),
         "{html}"
     );
+}
+
+#[test]
+fn a_service_that_has_left_keeps_its_page() {
+    let Some(pages) = Pages::open(|_| {}) else { return };
+    let (ann, ben) = (pages.visitor("ann --act"), pages.visitor("ben blog"));
+    pages.sandbox.renew(["access", "grant", "blog"]).expect(1).logs(&["the person comes first"]);
+    crate::fixtures::shell(&pages.sandbox, "rm -r author/shop");
+    pages.sandbox.commit(&[], "Close the shop");
+    pages.press(&ann, &ann.form("Sync"));
+    let html = wait_for("its end", 120, || {
+        Some(ann.reads("/services/shop")).filter(|it| it.contains("no longer has"))
+    });
+    assert!(html.contains("sync, asked by ann") && ann.buttons().is_empty(), "{html}");
+    assert_eq!([ben.get("/services/shop").status, ann.get("/services/none").status], [404; 2]);
 }

@@ -57,7 +57,7 @@ fn live_through(mut pages: Pages, random: &mut Random) {
             _ => {
                 let result = pages.press(&ann, &form);
                 println!("{label}: {result}");
-                let is_refused = ann.reads("/services/shop").contains("<p>no ");
+                let is_refused = ann.reads("/services/shop").contains("<p>Nothing was done");
                 assert!(
                     result != "skipped" || !is_refused || label.starts_with("Run"),
                     "a fresh page works"

@@ -193,7 +193,7 @@ impl Phone {
     }
 
     fn goes_back_and_forth(&mut self) {
-        self.press("Roll back to release 1", "The data stays as it is", "Result: held");
+        self.press("Roll back to release 1", "No data goes back", "Result: held");
         assert!(self.pages.image() == "web:1" && self.pages.rows().contains("web:1.1"));
         self.browser.fits("held");
         self.press("Follow git", "no longer holds", "Result: changed");

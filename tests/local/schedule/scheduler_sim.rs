@@ -107,6 +107,9 @@ impl Life {
         match self.random.below(12) {
             0 => self.some_configuration(),
             1 => SchedulerEvent::Wanted((*self.random.pick(&NAMES)).to_owned()),
+            2 if self.random.chance(30) => {
+                SchedulerEvent::Pressed((*self.random.pick(&NAMES)).to_owned())
+            }
             2 => SchedulerEvent::Fault((*self.random.pick(&NAMES)).to_owned()),
             3..=7 if self.working() > 0 => {
                 let mut all: Vec<String> = self.running.iter().cloned().collect();
@@ -231,6 +234,7 @@ impl Life {
             SchedulerEvent::Woken => {}
             SchedulerEvent::Touched(_) => unreachable!("it has a test of its own"),
             SchedulerEvent::Wanted(service) => self.ask(service),
+            SchedulerEvent::Pressed(service) => self.wait(service),
             SchedulerEvent::Ready(service) => self.wake(service),
             SchedulerEvent::Fault(service) => {
                 self.faulty.insert(service.clone());
@@ -286,7 +290,7 @@ impl Life {
             assert!(rank >= (!heals, since), "{service} went before {other}");
         }
         let must_fetch = self.unserved.remove(service);
-        if trigger == Trigger::Engine {
+        if trigger <= Trigger::Engine {
             assert!(!must_fetch, "a run of {service} that does not fetch has replaced a tick");
             self.watching.insert(service.to_owned());
         }

@@ -1,8 +1,8 @@
 //! The settings of the pages with a login.
 
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use super::listen;
+use super::listen::{self, Listen};
 use crate::config::read::Reader;
 use crate::config::value::ValueError;
 use crate::config::value::url::HttpUrl;
@@ -38,6 +38,9 @@ impl PublicUrl {
         if origin.contains('@') {
             return Err(ValueError::new("holds a login, which every link would show", FORM));
         }
+        if url.host().parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            return Err(ValueError::new("is no address that a browser can open", FORM));
+        }
         if filled.trim_end_matches('/') != origin {
             let hint =
                 "give the pages a host name of their own: whatever shares it can use their login";
@@ -69,10 +72,25 @@ impl PublicUrl {
     }
 }
 
-/// Reads `web.*`.
-pub fn read(reader: &mut Reader) -> Option<Web> {
+/// Reads `web.*`. The `other` listener has no login.
+pub fn read(reader: &mut Reader, other: Option<&Listen>) -> Option<Web> {
     let url = reader.optional("web.url", PublicUrl::parse);
-    let listen = reader.optional("web.listen", listen::address);
+    let listen = reader.optional("web.listen", |text| {
+        let own = listen::address(text)?;
+        if url.as_ref().is_some_and(|url| url.0 == format!("https://{own}")) {
+            let hint = "put a proxy at that url, or write http:// in a VPN";
+            return Err(ValueError::new(
+                "is the address of \"url\", but renew speaks no TLS",
+                hint,
+            ));
+        }
+        match other.filter(|it| overlap(own, it.address)) {
+            Some(_) => {
+                Err(ValueError::new("has the port of listen.address", "give it one of its own"))
+            }
+            None => Ok(own),
+        }
+    });
     for (key, other, hint) in [
         ("web.url", "listen", "that is where renew takes the requests, like 127.0.0.1:9001"),
         ("web.listen", "url", "that is the address in the browser, like https://renew.example.org"),
@@ -83,6 +101,11 @@ pub fn read(reader: &mut Reader) -> Option<Web> {
         }
     }
     Some(Web { listen: listen?, url: url? })
+}
+
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let is_any = one.ip().is_unspecified() || other.ip().is_unspecified();
+    one.port() != 0 && one.port() == other.port() && (is_any || one.ip() == other.ip())
 }
 
 #[cfg(test)]
@@ -106,6 +129,26 @@ mod tests {
     }
 
     #[test]
+    fn the_pages_need_both_fields_and_a_port_of_their_own() {
+        for (web, complaint) in [
+            (r#""url": "https://a.example", "listen": "9001""#, None),
+            (r#""url": "https://a.example""#, Some("needs \"listen\"")),
+            (r#""url": "https://127.0.0.1:9001", "listen": "9001""#, Some("no TLS")),
+            (r#""listen": "9001""#, Some("needs \"url\"")),
+            (r#""url": "https://a.example", "listen": "0.0.0.0:9000""#, Some("has the port")),
+        ] {
+            let text = format!(
+                r#"{{"web": {{{web}}}, "listen": {{"address": "9000", "page": true}},
+                    "services": [{{"name": "a", "compose_files": ["a.yaml"]}}]}}"#
+            );
+            let errors = crate::config::parse(text.as_bytes(), "/r.json".as_ref()).err();
+            let errors = errors.map(|all| all[0].to_string());
+            assert_eq!(errors.is_some(), complaint.is_some(), "{errors:?}");
+            assert!(errors.unwrap_or_default().contains(complaint.unwrap_or_default()), "{web}");
+        }
+    }
+
+    #[test]
     fn only_an_origin_with_its_scheme_is_an_address() {
         for typed in [
             "renew.example.org",
@@ -115,6 +158,7 @@ mod tests {
             "https://ann:pw@example.org",
             "https://*.example.org",
             "https://",
+            "http://0.0.0.0:9001",
         ] {
             assert!(PublicUrl::parse(typed).is_err(), "{typed}");
         }

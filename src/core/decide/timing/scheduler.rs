@@ -108,6 +108,8 @@ pub enum SchedulerEvent {
     Ended(String),
     /// A run of this service was requested.
     Wanted(String),
+    /// A button was pressed for this service.
+    Pressed(String),
     /// The engine reported a fault of a container of this service.
     Fault(String),
     /// No run is to begin any more.
@@ -119,6 +121,8 @@ pub enum SchedulerEvent {
 /// The reason for a run, in ascending priority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trigger {
+    /// A button. Its order may fail or need no run, so it cannot replace anything.
+    Press,
     /// An event of the engine, or a tick whose fetch waits for the splay. Such a run does not ask the
     /// remote, so it cannot replace a tick.
     Engine,
@@ -137,7 +141,7 @@ impl Trigger {
             Trigger::Schedule => "schedule",
             Trigger::Engine => "engine",
             Trigger::Start => "start",
-            Trigger::Wanted => "request",
+            Trigger::Wanted | Trigger::Press => "request",
         }
     }
 }
@@ -274,6 +278,7 @@ impl<Z: TimeZone> Scheduler<Z> {
                 self.want(&service, Trigger::Wanted);
                 self.requests.entry(service).or_default().at = now.monotonic;
             }
+            SchedulerEvent::Pressed(service) => self.want(&service, Trigger::Press),
             SchedulerEvent::Touched(services) => self.put_first(now, services),
             SchedulerEvent::Ready(service) => self.wake(now, service),
             SchedulerEvent::Fault(service) => {
@@ -484,7 +489,7 @@ impl<Z: TimeZone> Scheduler<Z> {
         while self.has_free_worker()
             && let Some((service, trigger)) = self.pop_queue()
         {
-            let (keeps_ticks, heals) = (trigger == Trigger::Engine, self.faulty.remove(&service));
+            let (keeps_ticks, heals) = (trigger <= Trigger::Engine, self.faulty.remove(&service));
             let request = self.requests.remove(&service);
             let running = Running { keeps_ticks, heals, request, ..Running::default() };
             self.running.insert(service.clone(), running);
