@@ -55,7 +55,7 @@ pub trait ParkedRun: Debug + Send {
 
 /// One turn of a run on a worker.
 enum Turn {
-    First(RunJob),
+    First(Box<RunJob>),
     Later(Box<dyn ParkedRun>),
 }
 
@@ -132,7 +132,7 @@ impl WorkerPool {
 
     /// Hands a job to the next worker that is free.
     pub fn run(&self, job: RunJob) {
-        self.send(job.service.clone(), Turn::First(job));
+        self.send(job.service.clone(), Turn::First(Box::new(job)));
     }
 
     /// Hands the parked run of a service to the next worker that is free.

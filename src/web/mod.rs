@@ -170,7 +170,10 @@ impl Site {
             (Route::Output(name), false) => self.output(&config, person, service(&name)?, head),
             (Route::Login | Route::Logout, false) => Ok(see_other(&Route::Host)),
             (Route::Logout, true) => {
-                let ended = Access::update(&state, |access| Ok(access.log_out(token)));
+                let ended = Access::update(&state, |access| {
+                    access.log_out(token);
+                    Ok(())
+                });
                 ended.map_err(|problem| refusal(503, &problem.to_string()))?;
                 Ok(see_other(&Route::Host).with("Set-Cookie", &self.cookie.removal()))
             }

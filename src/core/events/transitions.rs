@@ -17,7 +17,6 @@ use super::line::{Audience, EventLine, EventName};
 use super::title::{self, Deed, Ending};
 use crate::config::Config;
 use crate::decide::outcome::Outcome;
-use crate::events::EventLevel;
 use crate::state::StoredKey::Known;
 use crate::state::events::event_summary::{Concern, OpenProblem};
 use crate::state::events::reported::ReportedProblem;
@@ -175,26 +174,7 @@ impl<'a> News<'a> {
         if let Some(details) = run.details {
             self.add_asides(run.service, details);
         }
-        for line in &mut self.lines {
-            line.result = Some(Known(run.result));
-            line.runs_now = run
-                .details
-                .filter(|_| line.level != EventLevel::Info)
-                .and_then(|it| it.runs_now.clone());
-            if let (Known(name), Some(serving)) =
-                (&line.event, run.details.and_then(|it| it.serving.as_ref()))
-            {
-                line.title =
-                    line.title.take().or_else(|| title::of_problem(*name, serving, run.change));
-            }
-            // A change has it among its causes.
-            if let Some(order) =
-                run.details.and_then(|it| it.order).filter(|_| line.change.is_none())
-            {
-                line.msg += &format!(" (after {order})");
-            }
-            line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
-        }
+        self.lines.iter_mut().for_each(|line| wording::add_circumstances(line, run));
         // Only a run that has observed the containers gets as far as the tags.
         if run.unchecked.is_some() || run.details.is_some_and(|it| it.remarks.is_some()) {
             self.set(Concern::Engine, None);

@@ -86,7 +86,6 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
     let seen = (remarks.is_some() && is_unresolved).then(|| sighting::poll(cx, report));
     // If the engine has just failed to answer, asking for versions would cost a timeout per image.
     let asks_versions = (change.is_some() || has_adopted) && !matches!(seen, Some(Err(_)));
-    let lasting_warnings = report.warnings.iter().filter(|it| is_lasting(&it.cause));
     let (seen, runs_now) =
         seen.and_then(|seen| seen.inspect_err(|problem| log::debug!("{problem}")).ok()).unzip();
     // Read the record again only if something has happened. Most runs find all in order.
@@ -112,7 +111,7 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
         runs_now,
         versions: if asks_versions { versions(cx, &record) } else { BTreeMap::new() },
         approval: record.approvals.request,
-        warnings: lasting_warnings.map(StoredProblem::from).collect(),
+        warnings: lasting_warnings(report),
         seen,
         lock,
         order: cx.clients.order.as_deref(),
@@ -136,6 +135,10 @@ pub fn publish(cx: &Context<'_>, lock: &ServiceLock, report: &ServiceReport, beg
 fn saved_since(cx: &Context<'_>, began: DateTime<Utc>) -> Option<String> {
     let newest = local_work::load(&cx.state).pop()?;
     (newest.at.timestamp() >= began.timestamp()).then(|| newest.show_command())
+}
+
+fn lasting_warnings(report: &ServiceReport) -> Vec<StoredProblem> {
+    report.warnings.iter().filter(|it| is_lasting(&it.cause)).map(StoredProblem::from).collect()
 }
 
 /// The messages of the warnings that have one of these `causes`.

@@ -1,8 +1,10 @@
 //! The last touches to the words of a line.
 
 use crate::decide::next_command::NextCommand;
-use crate::events::line::{EventLine, EventName};
+use crate::events::event::RunEvent;
+use crate::events::line::{EventLevel, EventLine, EventName};
 use crate::events::title;
+use crate::state::StoredKey::Known;
 use renew_base::problem::Cause;
 
 /// Words a line for its reader. The words by which a problem is known stay as they are.
@@ -18,4 +20,21 @@ pub(super) fn polish(line: &mut EventLine) {
     {
         line.msg = next.leave_out(&line.msg, service);
     }
+}
+
+/// Gives a line what all lines of its `run` say.
+pub(super) fn add_circumstances(line: &mut EventLine, run: &RunEvent<'_>) {
+    line.result = Some(Known(run.result));
+    line.runs_now =
+        run.details.filter(|_| line.level != EventLevel::Info).and_then(|it| it.runs_now.clone());
+    if let (Known(name), Some(serving)) =
+        (&line.event, run.details.and_then(|it| it.serving.as_ref()))
+    {
+        line.title = line.title.take().or_else(|| title::of_problem(*name, serving, run.change));
+    }
+    // A change has it among its causes.
+    if let Some(order) = run.details.and_then(|it| it.order).filter(|_| line.change.is_none()) {
+        line.msg += &format!(" (after {order})");
+    }
+    line.commit = (!run.commit.is_empty()).then(|| run.commit.to_owned());
 }
