@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Instant;
 
-use super::pages::{ORIGIN, Pages, between, shop};
+use super::pages::{ORIGIN, Pages, Visitor, between, shop};
 use crate::change::asking::events;
 use crate::fixtures::shell;
 use crate::support::http::connect;
@@ -18,17 +18,18 @@ const PATHS: [&str; 7] = [
     "/logout",
 ];
 
+/// What a proxy adds, or a stranger who poses as one.
+const FORWARDED: &str = "Host: renew.example.test\r\nX-Forwarded-Host: renew.example.test\r\n\
+    X-Forwarded-Proto: https\r\nX-Forwarded-User: ann\r\nRemote-User: ann\r\n\
+    Referer: https://renew.example.test/\r\nSec-Fetch-Site: same-origin\r\n";
+
 #[test]
 fn only_a_session_from_the_configured_address_gets_in() {
     let Some(mut pages) = Pages::open(|_| {}) else { return };
     let stranger = pages.stranger();
-    let forwarded = format!(
-        "Host: renew.example.test\r\nX-Forwarded-Host: renew.example.test\r\nX-Forwarded-Proto: https\r\n\
-         X-Forwarded-User: ann\r\nRemote-User: ann\r\nReferer: {ORIGIN}/\r\nSec-Fetch-Site: same-origin\r\n"
-    );
     let shows_only_the_login = || {
         for path in PATHS {
-            let answer = stranger.ask(&format!("GET {path}"), &forwarded, "");
+            let answer = stranger.ask(&format!("GET {path}"), FORWARDED, "");
             let login = answer.body.replace(&format!("value=\"{path}\""), "value=\"/\"");
             assert_eq!((answer.status, login), (401, stranger.get("/").body), "{path}");
             assert!(
@@ -42,37 +43,7 @@ fn only_a_session_from_the_configured_address_gets_in() {
     shows_only_the_login();
 
     let (pause, login) = (ann.form("Pause until resumed"), format!("name=ben&password={password}"));
-    let n_events = events(&pages.sandbox, "operator").len();
-    let twice = format!("{ORIGIN}\r\nOrigin: {ORIGIN}");
-    let others = [
-        "null",
-        "http://renew.example.test",
-        "https://blog.example.test",
-        "https://renew.example.test:8443",
-        "https://renew.example.test.evil.test",
-        &twice,
-    ];
-    for origin in others.map(|it| format!("Origin: {it}\r\n")).iter().chain([&String::new()]) {
-        for (path, form) in [("/services/shop", &pause), ("/login", &login), ("/logout", &pause)] {
-            assert_eq!(
-                ann.ask(&format!("POST {path}"), &format!("{origin}{forwarded}"), form).status,
-                403,
-                "{origin}"
-            );
-        }
-    }
-    for line in [
-        format!("GET /services/shop?{pause}"),
-        format!("GET /login?{login}"),
-        "GET /logout".to_owned(),
-        "PUT /services/shop".to_owned(),
-    ] {
-        assert!(
-            !ann.ask(&line, &format!("Origin: {ORIGIN}\r\n"), &pause).head.contains("Set-Cookie")
-        );
-    }
-    assert_eq!(stranger.post("/services/shop", &pause).status, 401);
-    assert_eq!(events(&pages.sandbox, "operator").len(), n_events);
+    has_no_effect_from_elsewhere(&pages, &ann, &pause, &login);
 
     for (next, location) in
         [("/services/shop", "/services/shop"), ("//evil.test", "/"), ("/%0d%0aA:b", "/")]
@@ -103,6 +74,41 @@ fn only_a_session_from_the_configured_address_gets_in() {
     pages.sandbox.write("state/access.json", "{");
     assert_eq!([stranger.post("/login", &login).status, ann.get("/").status], [503; 2]);
     pages.sandbox.renew(["access", "grant", "cy"]).expect(1).logs(&["is broken"]);
+}
+
+/// Sends two good forms from other origins, by other methods, and without a session.
+fn has_no_effect_from_elsewhere(pages: &Pages, ann: &Visitor, pause: &str, login: &str) {
+    let n_events = events(&pages.sandbox, "operator").len();
+    let twice = format!("{ORIGIN}\r\nOrigin: {ORIGIN}");
+    let others = [
+        "null",
+        "http://renew.example.test",
+        "https://blog.example.test",
+        "https://renew.example.test:8443",
+        "https://renew.example.test.evil.test",
+        &twice,
+    ];
+    for origin in others.map(|it| format!("Origin: {it}\r\n")).iter().chain([&String::new()]) {
+        for (path, form) in [("/services/shop", pause), ("/login", login), ("/logout", pause)] {
+            assert_eq!(
+                ann.ask(&format!("POST {path}"), &format!("{origin}{FORWARDED}"), form).status,
+                403,
+                "{origin}"
+            );
+        }
+    }
+    for line in [
+        format!("GET /services/shop?{pause}"),
+        format!("GET /login?{login}"),
+        "GET /logout".to_owned(),
+        "PUT /services/shop".to_owned(),
+    ] {
+        assert!(
+            !ann.ask(&line, &format!("Origin: {ORIGIN}\r\n"), pause).head.contains("Set-Cookie")
+        );
+    }
+    assert_eq!(pages.stranger().post("/services/shop", pause).status, 401);
+    assert_eq!(events(&pages.sandbox, "operator").len(), n_events);
 }
 
 #[test]

@@ -68,7 +68,9 @@ impl Pages {
 
     /// Kills the daemon, and starts another.
     pub fn restart(&mut self) {
-        self.daemon.take().map(Running::kill_alone);
+        if let Some(daemon) = self.daemon.take() {
+            daemon.kill_alone();
+        }
         self.daemon = Some(self.sandbox.start_renew(["run"]));
         wait_for("the pages", 300, || TcpStream::connect(self.address).ok());
     }
