@@ -313,7 +313,7 @@ const READS_PROSE: &[(&str, &str)] = &[
     ("init/settle.rs", "leaves out a note, and notes have no cause"),
     ("stacks/stack/dry_run.rs", "sums up its own warnings in one line"),
     ("reconcile/pass/head.rs", "knows a folder without a service by its message"),
-    ("events/transitions.rs", "gives a command once"),
+    ("events/transitions/wording.rs", "gives a command once"),
     ("status/conditions.rs", "gives a command once"),
     ("cli/wait.rs", "prints equal words once"),
     ("cli/printing/group.rs", "prints equal words once"),
