@@ -15,7 +15,7 @@ use super::printing::group::Detail;
 use super::printing::{diagnostics, logging, output};
 use super::self_update;
 use super::sync::{self, SyncArgs};
-use crate::daemon::Sequel;
+use crate::daemon::AfterOrder;
 use crate::daemon::{self, JobResult, Message, ParkedRun, RunJob, Setup, Succession};
 use crate::update::process::Package;
 use renew_base::problem::{Cause, Problem};
@@ -234,15 +234,17 @@ fn reload(file: &ConfigFile, overrides: Overrides) -> Result<Loaded, Vec<Problem
 /// Begins a run of one service.
 fn work(job: &RunJob, cache: &Arc<ProcessCache>, round: &CurrentRound) -> JobResult {
     starter::note_run(&job.config.state_dir, &job.service, Runner::Daemon);
-    let sequel = job.order.as_ref().map_or(Sequel::Run, |order| {
+    let after_order = job.order.as_ref().map_or(AfterOrder::Run, |order| {
         let clients = clients(&CLOCK, &job.config, job.stop.clone());
         daemon::carry_out(order, &job.config, &job.service, &job.run, &clients)
     });
-    let job = &match (sequel, job.beside_order) {
-        (Sequel::Run, _) => job.clone(),
-        (Sequel::Nothing, Some(trigger)) => RunJob { trigger, attribution: None, ..job.clone() },
-        (Sequel::Nothing, None) => return JobResult::NoRun,
-        (Sequel::Failure(problem), _) => {
+    let job = &match (after_order, job.beside_order) {
+        (AfterOrder::Run, _) => job.clone(),
+        (AfterOrder::Nothing, Some(trigger)) => {
+            RunJob { trigger, attribution: None, ..job.clone() }
+        }
+        (AfterOrder::Nothing, None) => return JobResult::NoRun,
+        (AfterOrder::Failure(problem), _) => {
             return JobResult::Done(Report { problems: vec![problem], ..Report::default() });
         }
     };

@@ -74,7 +74,7 @@ use updates::Updates;
 use view::{ActiveRun, SharedStatus, View};
 
 pub use log_lines::log_events;
-pub use orders::{Sequel, carry_out};
+pub use orders::{AfterOrder, carry_out};
 pub use pool::{Ended, JobResult, JobRunner, ParkedRun, RunJob};
 pub use reload::LoadConfig;
 pub use requests::Message;

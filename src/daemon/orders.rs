@@ -36,7 +36,7 @@ impl Order {
 
 /// What follows an order.
 #[derive(Debug)]
-pub enum Sequel {
+pub enum AfterOrder {
     Run,
     /// No run: the order has only started a job, or a button has done nothing.
     Nothing,
@@ -79,23 +79,23 @@ pub fn carry_out(
     name: &str,
     run: &str,
     clients: &Clients<'_>,
-) -> Sequel {
+) -> AfterOrder {
     let note = |reason: &str, message: &str| {
         let event = Event::Note { reason, service: Some(name), message };
         events::publish(config, clients.clock.now(), Some(run), event);
     };
     match apply(order, config, name, clients, &note) {
         Ok(()) if matches!(order.command, ServiceCommand::Order(ServiceOrder::Job(_))) => {
-            Sequel::Nothing
+            AfterOrder::Nothing
         }
-        Ok(()) => Sequel::Run,
+        Ok(()) => AfterOrder::Run,
         Err(problem) if order.press.is_some() => {
             note(problem.cause.key(), &format!("Nothing was done: {problem}"));
-            Sequel::Nothing
+            AfterOrder::Nothing
         }
         Err(problem) => {
             note(problem.cause.key(), &format!("no {}: {problem}", order.verb()));
-            Sequel::Failure(problem)
+            AfterOrder::Failure(problem)
         }
     }
 }
