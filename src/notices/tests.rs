@@ -52,9 +52,14 @@ struct Host {
 
 impl Host {
     fn new(notify: Value) -> Host {
+        Host::with(json!({ "notify": notify }))
+    }
+
+    fn with(mut settings: Value) -> Host {
         let dir = tempfile::tempdir().unwrap();
-        let services = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
-        let text = json!({ "state_dir": "s", "notify": notify, "services": services }).to_string();
+        settings["state_dir"] = json!("s");
+        settings["services"] = json!([{ "name": "shop", "compose_files": ["c.yaml"] }]);
+        let text = settings.to_string();
         let loaded = config::parse(text.as_bytes(), &dir.path().join("renew.json")).unwrap();
         let config = Config { path: config::SYSTEM_FILE.into(), ..loaded.config };
         StateDir::at(&config.state_dir).prepare().unwrap();
@@ -135,6 +140,21 @@ fn every_preset_links_to_the_page() {
     ] {
         let text = values(&received(receiver, "/hook", &long), pointer)[0].take();
         assert!(text.as_str().unwrap().ends_with(&format!("Page: {url}")), "{text}");
+    }
+}
+
+#[test]
+fn an_alert_links_to_the_page_of_its_service_or_of_the_host() {
+    let web = json!({ "url": "https://renew.example.org", "listen": "127.0.0.1:9001" });
+    for (kind, pointer) in [("alertmanager", "/0/generatorURL"), ("pagerduty", "/links/0/href")] {
+        for (service, path) in [(json!("shop"), "/services/shop"), (Value::Null, "/")] {
+            let (url, log) = server(200, &[]);
+            let notify = json!([{ "kind": kind, "url": url + "/?routing_key=k" }]);
+            let host = Host::with(json!({ "notify": notify, "web": web }));
+            host.send(&[line(json!({ "service": service }))]);
+            let expected = format!("https://renew.example.org{path}");
+            assert_eq!(values(&log.all(), pointer), json!([expected]), "{kind}");
+        }
     }
 }
 
