@@ -147,7 +147,7 @@ fn apply(
         }
         ServiceOrder::Job(job) => {
             let _lock = lock_service(config, name, seen)?;
-            renew_reconcile::jobs::start_now(clients, config, service, job)
+            renew_reconcile::jobs::start_now(clients, config, service, job, by)
         }
     }
 }

@@ -51,6 +51,9 @@ pub struct Job {
     /// What keeps it from starting although it is due, in words that continue "waits for".
     pub waits_for: Option<String>,
     pub running: Option<RunningJob>,
+    /// The person who has started it from a page, until that run has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_by: Option<String>,
     pub last: Option<JobRun>,
     pub last_success: Option<JobSuccess>,
     /// The reason why it needs a human, until it next succeeds.
@@ -190,6 +193,7 @@ impl Job {
             served_until: now,
             waits_for: None,
             running: None,
+            started_by: None,
             last: None,
             last_success: None,
             alarm: None,
@@ -232,7 +236,7 @@ impl Job {
             self.last_success = Some(JobSuccess { at: run.ended, duration_ms });
         }
         self.served_until = self.served_until.max(run.began);
-        (self.running, self.waits_for, self.last) = (None, None, Some(run));
+        (self.running, self.started_by, self.waits_for, self.last) = (None, None, None, Some(run));
     }
 
     /// The reason why it needs a human now.
@@ -276,7 +280,8 @@ impl Job {
     }
 
     fn alarm_for(&self, reason: &str, what: &str, since: DateTime<Utc>) -> JobAlarm {
-        let message = format!("the job {} {what}", self.key.service);
+        let by = self.started_by.as_ref().map(|person| format!(", started by {person},"));
+        let message = format!("the job {}{} {what}", self.key.service, by.unwrap_or_default());
         JobAlarm { reason: reason.to_owned(), message, since }
     }
 

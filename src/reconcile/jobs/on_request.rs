@@ -36,7 +36,7 @@ pub fn run_now(
     mut show: impl FnMut(&str),
 ) -> Result<JobRun, Problem> {
     let (_secrets, state) = (SecretScope::open(), StateDir::at(&config.state_dir));
-    let (id, mut log) = match start(clients, config, service, name)? {
+    let (id, mut log) = match start(clients, config, service, name, None)? {
         Start::Failed(run) => return Ok(*run),
         Start::Running(id, log) => (id, log),
     };
@@ -78,7 +78,7 @@ pub fn run_now(
     }
 }
 
-/// Starts the job `name`, and leaves it to whoever tends the jobs.
+/// Starts the job `name` for the `person` who has asked on a page, and leaves it to whoever tends the jobs.
 ///
 /// # Errors
 /// Fails if there is no such job, or if it has to wait.
@@ -87,9 +87,10 @@ pub fn start_now(
     config: &Config,
     service: &Service,
     name: &str,
+    person: Option<&str>,
 ) -> Result<(), Problem> {
     let _secrets = SecretScope::open();
-    start(clients, config, service, name).map(drop).map_err(Problem::without_secrets)
+    start(clients, config, service, name, person).map(drop).map_err(Problem::without_secrets)
 }
 
 /// The run in the container `id`, once this process or another has judged it.
@@ -118,6 +119,7 @@ fn start(
     config: &Config,
     service: &Service,
     name: &str,
+    person: Option<&str>,
 ) -> Result<Start, Problem> {
     let (state, clock) = (StateDir::at(&config.state_dir), clients.clock);
     let must_wait = |obstacle: &str| {
@@ -143,7 +145,7 @@ fn start(
     let is_it = |key: &_| record.jobs().any(|(it, _)| it == *key && it.service == name);
     let index = tending.jobs.all.iter().position(|job| is_it(&job.key));
     let index = index.ok_or_else(|| unknown(service, &record, name))?;
-    let obstacle = tending.review().and_then(|()| tending.start(index));
+    let obstacle = tending.review().and_then(|()| tending.start(index, person));
     let job = tending.jobs.all[index].clone();
     tending.finish()?;
     match (obstacle?, job.running, job.last) {

@@ -85,7 +85,7 @@ impl<'a> Tending<'a> {
         for index in 0..self.jobs.all.len() {
             let job = &self.jobs.all[index];
             let is_due = job.running.is_none() && job.is_due(self.now());
-            let obstacle = if is_due { self.start(index)? } else { None };
+            let obstacle = if is_due { self.start(index, None)? } else { None };
             wants_run |= obstacle.as_ref().is_some_and(Obstacle::needs_run);
             self.jobs.all[index].waits_for = obstacle.map(|it| it.to_string());
         }
@@ -102,7 +102,11 @@ impl<'a> Tending<'a> {
     }
 
     /// Starts a job, or says what it waits for. A start that fails is a run that has failed.
-    pub(super) fn start(&mut self, index: usize) -> Result<Option<Obstacle>, Problem> {
+    pub(super) fn start(
+        &mut self,
+        index: usize,
+        person: Option<&str>,
+    ) -> Result<Option<Obstacle>, Problem> {
         let key = self.jobs.all[index].key.clone();
         let Some(released) = self.record.service(&key) else { return Ok(None) };
         let Tending { clients, service, ref state, record, ref jobs, .. } = *self;
@@ -115,6 +119,7 @@ impl<'a> Tending<'a> {
         let (began, complaint) = (self.now(), self.containers().start(&key, released)?);
         // What compose has done is read from the engine, since its exit code is not reliable.
         let found = self.container_of(&key)?;
+        self.jobs.all[index].started_by = person.map(str::to_owned);
         if let Some((container, seen)) = &found
             && seen.state != State::Created
         {

@@ -145,6 +145,8 @@ fn a_job_deploys_nothing_and_shows_its_failure() {
     wait_for("its failure", 60, || {
         ann.reads("/services/shop").contains("id=\"order\" class=\"bad").then_some(())
     });
+    let failure = wait_for("its notice", 60, || events(&pages.sandbox, "failed").pop());
+    assert_eq!(failure["msg"], "the job dump, started by ann, has failed with exit code 7");
     assert_eq!(pages.image(), "web:1");
     let html = ann.reads("/");
     assert!(

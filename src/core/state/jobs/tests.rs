@@ -28,6 +28,17 @@ fn the_first_format_is_read_for_ever() {
 }
 
 #[test]
+fn only_the_run_that_a_person_has_started_has_their_name() {
+    let golden = include_str!("../../../../tests/golden/jobs-v1-started-by.json");
+    let mut jobs = Jobs::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+    assert_eq!(String::from_utf8(file::render(&jobs)).unwrap(), golden);
+    for expected in ["the job dump, started by ann, has failed", "the job dump has failed"] {
+        jobs.all[0].end(run(1, 2, Some("has failed")));
+        assert_eq!(jobs.all[0].alarm_at(at(3)).unwrap().message, expected);
+    }
+}
+
+#[test]
 fn missed_times_make_one_run() {
     let mut job = hourly("dump");
     assert!(!job.is_due(at(59)) && job.is_due(at(60)), "a new job waits for its first time");
