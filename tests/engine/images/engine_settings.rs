@@ -99,13 +99,11 @@ fn redirect(line: &str, before: &str, after: &str) -> Turn {
     answer("307 Temporary Redirect", &format!("Location: {before}{path}{after}\r\n"), "")
 }
 
-/// A registry that sends each request for a manifest on to a relative address.
-fn with_relative_redirects(sandbox: &Sandbox) -> Front {
-    Front::tcp(&sandbox.registry_address(), |line, _| {
-        match line.contains("/manifests/") && !line.ends_with("?moved") {
-            true => redirect(line, "", "?moved"),
-            false => Turn::Pass,
-        }
+/// A registry that answers only the engine.
+fn closed_to_renew(sandbox: &Sandbox) -> Front {
+    Front::tcp(&sandbox.registry_address(), |_, head| match head.contains("user-agent: renew") {
+        true => answer("403 Forbidden", "", ""),
+        false => Turn::Pass,
     })
 }
 
@@ -191,16 +189,16 @@ fn a_token_server_under_another_name() {
 }
 
 #[test]
-fn a_relative_redirect() {
+fn a_relative_redirect_needs_no_engine() {
     let Some(sandbox) = Sandbox::open() else { return };
-    let front = with_relative_redirects(&sandbox);
-    is_followed_through_the_engine(&sandbox, &front.address);
-    // The engine's word counts for a tag that is gone.
-    let tags =
-        sandbox.fill("registry/store/docker/registry/v2/repositories/SANDBOX/web/_manifests");
-    fs::remove_dir_all(sandbox.root().join(tags).join("tags/1")).expect("a tag");
-    let output = sandbox.renew(["sync"]).expect(0);
-    assert!(output.stderr.contains("is not in its registry"), "{output}");
+    let front = Front::tcp(&sandbox.registry_address(), |line, _| {
+        match line.contains("/manifests/") && !line.ends_with("?moved") {
+            true => redirect(line, "", "?moved"),
+            false => Turn::Pass,
+        }
+    });
+    is_followed(&sandbox, &front.address);
+    assert_eq!(by_doctor(&sandbox), format!("{} answers", front.address));
 }
 
 #[test]
@@ -214,24 +212,24 @@ fn a_redirect_to_a_registry_that_wants_a_token() {
 #[test]
 fn a_denial_that_the_engine_does_not_get_is_not_predicted() {
     let Some(sandbox) = Sandbox::open() else { return };
-    let front = Front::tcp(&sandbox.registry_address(), |_, head| {
-        if head.contains("user-agent: renew") {
-            answer("403 Forbidden", "", "")
-        } else {
-            Turn::Pass
-        }
-    });
+    let front = closed_to_renew(&sandbox);
     is_followed_through_the_engine(&sandbox, &front.address);
+    // The engine's word counts for a tag that is gone.
+    let tags =
+        sandbox.fill("registry/store/docker/registry/v2/repositories/SANDBOX/web/_manifests");
+    fs::remove_dir_all(sandbox.root().join(tags).join("tags/1")).expect("a tag");
+    let output = sandbox.renew(["sync"]).expect(0);
+    assert!(output.stderr.contains("is not in its registry"), "{output}");
 }
 
 #[test]
 fn a_lookup_that_counts_as_a_pull_is_rationed_across_syncs() {
     let Some(sandbox) = Sandbox::open() else { return };
-    let mirror = with_relative_redirects(&sandbox);
+    let mirror = closed_to_renew(&sandbox);
     let config = json!({ "registry-mirrors": [format!("http://{}", mirror.address)] });
     let sandbox = on_a_host_with(sandbox, &config, "");
     let downloads = || {
-        let is_download = |line: &&String| line.starts_with("GET") && line.ends_with("?moved");
+        let is_download = |line: &&String| line.starts_with("GET") && line.contains("/manifests/");
         mirror.asked().iter().filter(is_download).count()
     };
     sandbox.publish("web:1");
