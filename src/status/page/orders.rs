@@ -111,9 +111,6 @@ impl Orders<'_> {
                 // A failure that was known before gets no line.
                 let known = self.stored().and_then(ServiceStatus::error).map(|it| &it.message);
                 let news = report.map(|line| &line.msg).or(known).map_or("", String::as_str);
-                // The heading of the card has said who has asked.
-                let asked = order.msg.split(": ").next().unwrap_or_default();
-                let news = news.strip_suffix(&format!(" (after {asked})")).unwrap_or(news);
                 Fate {
                     news: news.trim_start_matches(&format!("{result}: ")).to_owned(),
                     ..Fate::new(
