@@ -222,9 +222,9 @@ impl Nas {
     #[track_caller]
     pub fn await_idle(&self) {
         wait_for("an idle daemon", 600, || {
-            let status: Value =
-                serde_json::from_str(&self.types("docker exec $NAME renew status --json").stdout)
-                    .ok()?;
+            // docker can hang if the container is replaced meanwhile.
+            let look = self.types("timeout 60 docker exec $NAME renew status --json");
+            let status: Value = serde_json::from_str(&look.stdout).ok()?;
             let services = status["daemon"]["services"].as_array()?;
             services
                 .iter()
