@@ -112,6 +112,7 @@ mod data {
     mod offers;
     mod outside;
     pub mod regret;
+    pub mod served;
     pub mod shop;
     pub mod store;
     pub mod truthful;

@@ -2,15 +2,19 @@
 # Takes rows at GET /cgi-bin/till?ROW, and adds the name of its image to each. With UPSTREAM it passes them
 # on, and otherwise it appends them to /data/rows. The answer confirms a row as it was stored.
 #
-# Its arguments are steps. A tag that ends in -bad takes rows for a second, and then exits.
+# Its arguments are steps. The end of a tag can make it fail after them:
+#   -brittle  takes rows for a second, and exits
+#   -bad      never listens, and exits after a second
+#   -stuck    never listens, and exits once the data has the file go-VERSION, or after twenty seconds
 read -r image _ </VERSION
 tag=${image#*:}
 version=${tag%-*}
 
 request() {
     case ${UPSTREAM:+remote}:$1 in
-    remote:schema*) busybox timeout 10 wget -qO- "http://$UPSTREAM/cgi-bin/till?$1" ;;
+    remote:schema* | remote:go-*) busybox timeout 10 wget -qO- "http://$UPSTREAM/cgi-bin/till?$1" ;;
     remote:*) busybox timeout 10 wget -qO- "http://$UPSTREAM/cgi-bin/till?$1,$image" ;;
+    :go-*) [ -e "/data/$1" ] ;;
     :schema) cat /data/schema 2>/dev/null || echo 0 ;;
     :schema=*) echo "${1#*=}" >/data/next && mv /data/next /data/schema ;;
     *) echo "$1,$image" >>/data/rows && echo "$1,$image" ;;
@@ -36,7 +40,8 @@ if [ -n "${GATEWAY_INTERFACE:-}" ]; then
     exit
 fi
 
-rm -f /ready
+# A guest is a command beside the program of a container.
+[ -n "${GUEST:-}" ] || rm -f /ready
 trap 'eval "${AT_STOP:-}"; exit 0' TERM
 for step in "$@"; do
     case $step in
@@ -47,14 +52,26 @@ for step in "$@"; do
     upgrade) insist "schema=$version" || exit 1 ;;
     end) exit ;;
     crash) exit 1 ;;
-    listen) mkdir -p /www/cgi-bin && ln -sf /bin/till /www/cgi-bin && httpd -h /www ;;
+    listen) case $tag in
+        *-bad | *-stuck) ;;
+        *) mkdir -p /www/cgi-bin && ln -sf /bin/till /www/cgi-bin && httpd -h /www ;;
+        esac ;;
     write) while :; do
-        request "$(cat /proc/sys/kernel/random/uuid)" >>/ledger/rows 2>/dev/null
+        row=$(cat /proc/sys/kernel/random/uuid)
+        if [ -z "${QUEUE:-}" ] || (UPSTREAM=$QUEUE && request "$row" >/dev/null); then
+            request "$row" >>/ledger/rows
+        fi 2>/dev/null
         sleep 0.3
     done & ;;
     *) eval "$step" ;;
     esac
 done
-case $tag in *-bad) pause 1 && echo "$image is broken" && exit 1 ;; esac
+case $tag in
+*-bad | *-brittle) pause 1 && echo "$image is broken" && exit 1 ;;
+*-stuck)
+    for _ in $(seq 40); do request "go-$version" >/dev/null 2>&1 && break || pause 0.5; done
+    exit 1
+    ;;
+esac
 : >/ready
 pause 100000

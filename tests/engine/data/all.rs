@@ -41,7 +41,7 @@ fn vaultwarden_goes_back_whole_and_a_settled_run_reads_no_data() {
     shop.deploy(&stack("1"), "changed");
     shop.renew("doctor").shows(&[r#"copies ["./data"]"#]);
     shop.deploy(&stack("2-bad"), "rolled_back");
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
     shop.deploy(&stack("3"), "changed");
 
     let traced = r#"strace -f -y -o trace -e trace=openat,getdents64 "$@""#;

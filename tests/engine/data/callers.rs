@@ -65,7 +65,7 @@ fn a_database_with_a_broken_check_keeps_the_orders_of_another_stack() {
     shop.assert_orders_stayed("db:2");
     shop.push(&json!({ "db": sick(db("3")) }));
     sync(&shop.sandbox, 2, "rolled_back");
-    shop.assert_set_aside_only("db:3");
+    shop.assert_data_restored();
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn a_client_with_a_broken_check_keeps_the_orders_through_its_proxy() {
     shop.assert_orders_stayed("web:2");
     shop.push(&stack(sick(web("web:3"))));
     sync(&shop.sandbox, 2, "rolled_back");
-    shop.assert_set_aside_only("web:3");
+    shop.assert_data_restored();
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn orders_through_a_tunnel_in_the_network_of_the_host_stay() {
     shop.assert_orders_stayed("tunnel:1");
     push("3-bad");
     sync(&shop.sandbox, 2, "rolled_back");
-    shop.assert_set_aside_only("side:3-bad");
+    shop.assert_data_restored();
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn the_addresses_of_jobs_and_of_a_crash_loop_are_known() {
     let stack = |tag: &str, job_end: &str, web_end: &str| {
         let image = format!("web:{tag}");
         let job = with(migration(&image), json!({ "command": ["till", "upgrade", job_end] }));
-        let mut web = shop.in_front(client(&image, &["upgrade", "listen", web_end]));
+        let mut web = shop.in_front(client(&image, &["upgrade", web_end, "listen"]));
         web["restart"] = "always".into();
         for name in ["one", "two"] {
             web["depends_on"][name] = json!({ "condition": "service_completed_successfully" });

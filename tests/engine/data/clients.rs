@@ -19,7 +19,7 @@ fn a_worker_is_held_so_that_only_the_rows_of_the_failed_version_go_back() {
     shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back"))
         .shows(&["kept down", "depends_on"]);
     shop.sandbox.runs(&["db", "web", "worker"]);
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
 
     // No release runs on the data of the failed version.
     shop.renew("restore app").expect(2);
@@ -173,7 +173,7 @@ fn with_start_first_only_a_new_owner_takes_a_copy_and_stops_first() {
     shop.push(&stack("2-bad", "web:2"));
     shop.renew("plan").shows(&["db stops first"]);
     sync(&shop.sandbox, 2, "rolled_back");
-    shop.assert_set_aside_only("db:2-bad");
+    shop.assert_data_restored();
     shop.sandbox.runs(&["db", "web"]);
 }
 
@@ -188,7 +188,7 @@ fn what_a_failed_hook_wrote_goes_back() {
     };
     shop.deploy(&stack("1", "end"), "changed");
     shop.deploy(&stack("2", "crash"), "rolled_back");
-    shop.assert_set_aside_only("web:2");
+    shop.assert_data_restored();
     shop.order_through("web:1");
 }
 

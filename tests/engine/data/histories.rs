@@ -7,7 +7,9 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::shop::{Rows, Shop, advice, db, migration, sick, till, with, worker};
+use super::shop::{
+    Intruder, Intrusion, Rows, Shop, advice, db, migration, queue, queue_worker, sick, till, with,
+};
 use crate::chaos::{Point, Traps};
 use crate::crossings::generator::{self, Breach, Checked, Stage};
 use crate::no_harm::comparison::eventually;
@@ -31,6 +33,7 @@ enum Part {
     Database,
     DatabasePort,
     Migration,
+    /// It takes its jobs from a queue.
     Worker,
     /// `web` owns further listed data.
     Uploads,
@@ -78,8 +81,6 @@ struct History {
     /// The rows that were out of the data after the last step.
     missing: Rows,
     discarded: Rows,
-    /// The images that ran when no change was last under way.
-    settled: BTreeSet<String>,
     /// True from a command that restores data until a run has finished it.
     is_restore_ordered: bool,
     /// True from a kill until the end of a whole run.
@@ -149,8 +150,7 @@ impl History {
         let names =
             names.filter(|(part, _)| parts.contains(part)).map(|(_, name)| name).chain(["web"]);
         let commits = vec![names.map(|name| (name, "1".to_owned())).collect()];
-        let (missing, discarded, settled, is_restore_ordered, is_cut_off, worked) =
-            Default::default();
+        let (missing, discarded, is_restore_ordered, is_cut_off, worked) = Default::default();
         Some(History {
             traps,
             shop,
@@ -161,7 +161,6 @@ impl History {
             commits,
             missing,
             discarded,
-            settled,
             is_restore_ordered,
             is_cut_off,
             worked,
@@ -188,10 +187,11 @@ impl History {
                     stack["web"]["depends_on"]["migrate"] =
                         json!({ "condition": "service_completed_successfully" });
                 }
-                Part::Worker => stack["worker"] = worker(&image("worker")),
+                Part::Worker => {
+                    (stack["worker"], stack["queue"]) = (queue_worker(&image("worker")), queue())
+                }
                 Part::Exporter => {
-                    let owner = if self.parts.contains(&Part::Database) { "db" } else { "web" };
-                    let tie = json!({ "environment": { "UPSTREAM": owner } });
+                    let tie = json!({ "environment": { "UPSTREAM": self.owner() } });
                     stack["exporter"] = with(till(&image("exporter"), &[]), tie);
                 }
                 Part::Uploads => stack["web"]["volumes"] = json!(["./uploads:/uploads"]),
@@ -238,7 +238,8 @@ impl History {
     fn draw_step(&mut self) -> &'static str {
         use Step::{Command, Push, Revert};
         let (status, mut tags) = (self.shop.status(), self.commits[self.commits.len() - 1].clone());
-        let mut steps = [[Push(""); 4], [Push("-bad"); 4]].concat();
+        let mut steps =
+            ["", "", "", "", "-brittle", "-brittle", "-brittle", "-bad"].map(Push).to_vec();
         steps.extend((self.commits.len() > 2).then_some([Revert; 2]).into_iter().flatten());
         steps.extend(
             ["rollback app", "rollback app --with-data"].repeat(2).into_iter().map(Command),
@@ -275,10 +276,28 @@ impl History {
         }
     }
 
+    /// Pushes a `web` that migrates and never listens, while somebody else writes a row.
+    fn fail_beside(&mut self, by: Intruder, kill: Option<Point>) -> Checked {
+        let (mut tags, version) =
+            (self.commits[self.commits.len() - 1].clone(), self.commits.len());
+        tags.insert("web", format!("{version}-stuck"));
+        self.push(tags);
+        writeln!(self.log, "== {by:?} writes meanwhile").expect("a string");
+        let (History { shop, .. }, owner) = (&*self, self.owner());
+        let output =
+            shop.with_intrusion(Intrusion { by, owner, version }, || self.type_in("sync", kill));
+        self.judge("sync", kill, output).map(drop)
+    }
+
+    /// The compose service that has the rows.
+    fn owner(&self) -> &'static str {
+        if self.parts.contains(&Part::Database) { "db" } else { "web" }
+    }
+
     /// Stops the shop, empties its data, and unpacks a backup, while cron runs renew in between.
     fn restore_by_hand(&mut self, kill: Option<Point>) -> Checked {
         let History { shop, traps, .. } = &*self;
-        let owner = if self.parts.contains(&Part::Database) { "db" } else { "web" };
+        let owner = self.owner();
         let mut stopped = Vec::from_iter(self.running().into_iter().map(|[name, ..]| name));
         stopped.sort_by_key(|name| name != owner);
         let docker = |verb: &str| {
@@ -312,14 +331,23 @@ impl History {
 
     /// Runs a command, and checks all that has to be true after it.
     fn run(&mut self, line: &str, kill: Option<Point>) -> Checked<Output> {
-        let History { shop, traps, .. } = &*self;
-        let output = shop.with_customer(|| match kill {
+        let output = self.type_in(line, kill);
+        self.judge(line, kill, output)
+    }
+
+    /// Runs a command while the customer orders.
+    fn type_in(&self, line: &str, kill: Option<Point>) -> Output {
+        let History { shop, traps, .. } = self;
+        shop.with_customer(|| match kill {
             Some(point) => {
                 traps.run_with_fault(&shop.sandbox, &Vec::from_iter(line.split(' ')), point).output
             }
             None => shop.renew(line),
-        });
-        let (Output { code, stdout, stderr, .. }, status) = (&output, shop.status());
+        })
+    }
+
+    fn judge(&mut self, line: &str, kill: Option<Point>, output: Output) -> Checked<Output> {
+        let (Output { code, stdout, stderr, .. }, status) = (&output, self.shop.status());
         let kill = kill.map(|point| point.to_string()).unwrap_or_default();
         write!(self.log, "== {line} {kill}: exit {code}\n{stderr}{stdout}").expect("a string");
         let has_run = status["paused"].is_null()
@@ -359,23 +387,13 @@ impl History {
             "each row must be in the data or a copy",
             &format!("{lost:?}"),
         )?;
-        let running: BTreeSet<String> =
-            self.running().into_iter().map(|[.., image]| image).collect();
-        // The promise has one limit here: a worker without a port that was updated with what failed.
-        let is_excused = |image: &str| {
-            image.ends_with("-bad") || image.starts_with("worker:") && !self.settled.contains(image)
-        };
-        for row in missing.difference(&self.missing).filter(|_| !self.is_restore_ordered) {
-            self.check(
-                row.split(',').skip(1).any(is_excused),
-                "a good row must not be set aside",
-                row,
-            )?;
-        }
+        let removed = Vec::from_iter(missing.difference(&self.missing));
+        self.check(
+            removed.is_empty() || self.is_restore_ordered,
+            "an automatic restore must remove no confirmed row",
+            &format!("{removed:?}"),
+        )?;
         self.missing = missing;
-        if !self.is_cut_off {
-            self.settled = running;
-        }
         Ok(())
     }
 
@@ -435,6 +453,10 @@ impl Stage for History {
             return self.restore_by_hand(kill);
         }
         self.random = Random(seed);
+        if seed.is_multiple_of(5) && !self.has_settings && self.worked && !self.is_cut_off {
+            let by = self.random.of(&[Intruder::Exec, Intruder::Job]);
+            return self.fail_beside(by, kill);
+        }
         let line = self.draw_step();
         self.run(line, kill.filter(|_| line != "discard app"))?;
         if line == "resume app" || self.is_cut_off && self.random.below(2) == 0 {

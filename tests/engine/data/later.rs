@@ -13,7 +13,7 @@ fn crash(sandbox: &Sandbox) {
 }
 
 #[test]
-fn the_data_goes_back_only_with_a_failure_that_is_tied_to_it() {
+fn a_good_owner_is_rolled_back_only_with_a_failure_that_is_tied_to_it() {
     let side =
         |tag: &str, tie: &str| format!("  side: {{ <<: *store, image: 'IMAGES/db:{tag}'{tie} }}\n");
     let Some(sandbox) = running(&side("1", "")) else { return };
@@ -27,8 +27,11 @@ fn the_data_goes_back_only_with_a_failure_that_is_tied_to_it() {
     let tied = ", command: ['false'], depends_on: { db: { condition: service_healthy } }";
     push(&sandbox, "3", &side("1", tied));
     sync(&sandbox, 2, "rolled_back");
-    assert_runs_on(&sandbox, "2", "1 2 row");
+    // The new `db` has worked, so what it has written stays.
+    assert_runs_on(&sandbox, "2", "1 2 3 row");
     sandbox.runs(&["side"]);
+    sandbox.renew(["rollback", "app", "--with-data"]).expect(0);
+    assert_runs_on(&sandbox, "2", "1 2 row");
     assert_copies(&sandbox, "set_aside", &["1 2 3 row"]);
 }
 
@@ -107,7 +110,7 @@ fn a_rollback_by_hand_takes_the_data_only_on_request_and_snapshots_go_with_their
 }
 
 #[test]
-fn after_a_kill_the_data_goes_back_unless_the_new_version_has_served() {
+fn after_a_kill_the_data_of_a_version_that_ran_unwatched_stays() {
     let Some(sandbox) = running("") else { return };
     let kill_and_fail = |tag: &str, health: &str| {
         configure(&sandbox, &long_soak());
@@ -122,8 +125,8 @@ fn after_a_kill_the_data_goes_back_unless_the_new_version_has_served() {
         sync(&sandbox, 2, "rolled_back");
     };
     kill_and_fail("slow", "starting");
-    assert_runs_on(&sandbox, "1", "1");
+    assert_runs_on(&sandbox, "1", "1 row slow");
     kill_and_fail("2", "healthy");
-    assert_runs_on(&sandbox, "1", "1 2 row");
-    assert_copies(&sandbox, "set_aside", &["1 row slow"]);
+    assert_runs_on(&sandbox, "1", "1 2 row slow");
+    assert_copies(&sandbox, "set_aside", &[]);
 }

@@ -48,7 +48,7 @@ fn a_good_update_stops_nothing_else_and_a_failed_one_takes_back_only_what_it_cha
 
     shop.order_through("web:2,db:1");
     shop.deploy(&stack("3-bad"), "rolled_back");
-    shop.assert_set_aside_only("web:3-bad");
+    shop.assert_data_restored();
     shop.order_through("web:2,db:1");
     assert_eq!(names(&shop.sandbox.host.join("inbox")), "scan-1 scan-2 scan-3-bad");
     assert_eq!(copies(&shop.sandbox, "set_aside").len(), 1);

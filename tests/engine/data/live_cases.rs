@@ -80,7 +80,7 @@ fn a_caller_on_the_host_keeps_the_data_and_one_that_has_gone_does_not() {
     let visitors = [0; 3].map(|_| shop.sandbox.docker(visit.into_iter().chain([script])));
     visitors.iter().for_each(|id| drop(shop.sandbox.try_docker(["wait", id])));
     shop.deploy(&stack("2-bad"), "rolled_back");
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
 
     let db = shop.sandbox.container("db");
     let address =

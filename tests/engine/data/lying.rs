@@ -132,7 +132,9 @@ fn a_start_that_outlives_a_kill_does_not_cost_the_good_copy() {
     for place in places(&sandbox) {
         fs::write(place.join("migrated"), "").expect("a file");
     }
-    sync(&sandbox, 2, "rolled_back");
+    // Nothing shows who has written those files, so only a person restores the copy.
+    sync(&sandbox, 2, "rolled_back").shows(&["--with-data"]);
+    sandbox.renew(["rollback", "app", "--with-data"]).expect(0);
     assert_runs_on(&sandbox, "1", "1");
 }
 

@@ -75,7 +75,7 @@ fn a_change_after_a_kept_failure_has_its_own_snapshot_which_is_not_the_one_of_th
 }
 
 #[test]
-fn a_version_that_goes_back_with_one_part_of_its_data_gets_the_others_too() {
+fn a_good_version_keeps_all_its_data_when_another_client_fails() {
     let Some(sandbox) = published() else { return };
     let push = |app: &str, worker: &str| {
         let more = format!(
@@ -88,8 +88,7 @@ fn a_version_that_goes_back_with_one_part_of_its_data_gets_the_others_too() {
     push("1", "1");
     sync(&sandbox, 0, "changed");
     push("2", "bad");
-    sync(&sandbox, 2, "rolled_back");
-    assert!(sandbox.version("app").starts_with("db:1 "));
-    assert_eq!(places(&sandbox).map(|place| names(&place)), ["1", "1"]);
-    assert_eq!(copies(&sandbox, "set_aside").len(), 2);
+    sync(&sandbox, 2, "rolled_back").shows(&["app was updated too"]);
+    assert_eq!(places(&sandbox).map(|place| names(&place)), ["1", "1 2"]);
+    assert_eq!(copies(&sandbox, "set_aside").len(), 0);
 }

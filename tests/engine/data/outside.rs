@@ -60,7 +60,7 @@ fn a_database_of_the_same_copy_is_known_by_its_alias() {
     };
     shop.deploy(&stack("1"), "changed");
     shop.deploy(&stack("2-bad"), "rolled_back");
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
 }
 
 #[test]

@@ -31,13 +31,13 @@ fn a_failed_rollback_is_undone_and_each_restore_can_be_taken_back() {
     shop.sandbox.settled();
 
     let restored = shop.follow_advice(&failed, "--with-data").expect(0);
-    shop.assert_set_aside_only("web:2");
+    shop.assert_data_restored();
     let late = shop.order_through("web:1");
     shop.sandbox.registry_down();
     shop.follow_advice(&restored, "restore").expect(0);
     shop.order_through("web:2");
     assert_eq!(shop.missing(), [late].into());
-    shop.assert_set_aside_only("web:1");
+    shop.assert_data_restored();
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn an_order_that_was_cut_off_can_be_repeated_and_ends_before_another() {
     }
     shop.renew("rollback app --to 1 --with-data").expect(0);
     shop.order_through("web:1");
-    shop.assert_set_aside_only("web:2");
+    shop.assert_data_restored();
     assert!(shop.status()["order"].is_null());
 }
 
@@ -240,7 +240,7 @@ fn a_rollback_keeps_an_accepted_move_of_the_data() {
     shop.renew("accept app").expect(0);
     sync(sandbox, 2, "rolled_back");
     shop.order_through("web:1");
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
     shop.deploy(&stack(&shop, "3"), "changed");
     assert!(!sandbox.host.join("old").exists());
 

@@ -70,6 +70,37 @@ pub fn worker(image: &str) -> Value {
     with(client(image, &["write"]), json!({ "volumes": ["./ledger:/ledger"] }))
 }
 
+/// Hands out jobs, and keeps them only in memory.
+pub fn queue() -> Value {
+    with(till("queue:1", &["listen"]), json!({ "tmpfs": ["/data"] }))
+}
+
+/// A worker that takes the job for each of its rows from `queue`.
+pub fn queue_worker(image: &str) -> Value {
+    let mut worker = worker(image);
+    worker["environment"]["QUEUE"] = "queue".into();
+    worker["depends_on"]["queue"] = json!({ "condition": "service_healthy" });
+    worker
+}
+
+/// Somebody who writes a row without calling the shop.
+#[derive(Debug, Clone, Copy)]
+pub enum Intruder {
+    /// `docker exec` in the owner of the data.
+    Exec,
+    /// `docker compose run` of another stack that mounts the data.
+    Job,
+}
+
+/// A write beside a version of `web` whose tag ends in `-stuck`.
+#[derive(Debug, Clone, Copy)]
+pub struct Intrusion {
+    pub by: Intruder,
+    /// The compose service that has the rows.
+    pub owner: &'static str,
+    pub version: usize,
+}
+
 /// A client that migrates, and exits.
 pub fn migration(image: &str) -> Value {
     with(client(image, &["upgrade", "end"]), json!({ "healthcheck": { "disable": true } }))
@@ -92,8 +123,7 @@ fn order(address: SocketAddrV4) -> Option<String> {
 
 /// Orders until the sender of `done` is dropped, and returns the confirmed rows.
 ///
-/// An order that meets a stopped container may hang for seconds, so the next one does not wait for it. Otherwise the
-/// first call to the restarted container could fall into its stop for a restore, which is a limit of snapshots.
+/// An order that meets a stopped container may hang for seconds, so the next one does not wait for it.
 fn keep_ordering(address: SocketAddrV4, done: &Receiver<()>) -> Rows {
     const PAUSE: Duration = Duration::from_millis(200);
     const PATIENCE: Duration = Duration::from_millis(500);
@@ -218,6 +248,32 @@ impl Shop {
         order(self.address).inspect(|row| self.ledger.borrow_mut().extend([row.clone()]))
     }
 
+    /// Runs `work`. Once the data has the schema of a stuck version, the `intrusion` writes a row, and then
+    /// lets that version crash.
+    pub fn with_intrusion<T>(&self, intrusion: Intrusion, work: impl FnOnce() -> T) -> T {
+        let Intrusion { by, owner, version } = intrusion;
+        let (id, data) = (&self.sandbox.id, self.sandbox.host.join("data").display().to_string());
+        let job = json!({ "image": "IMAGES/web:1", "network_mode": "none", "volumes": [format!("{data}:/data")] });
+        let other = json!({ "name": "SANDBOX-other", "services": { "job": job } });
+        self.sandbox.write("other.yaml", &self.sandbox.fill(&other.to_string()));
+        let command = match by {
+            Intruder::Exec => format!("docker exec -e GUEST=1 {id}-{owner}-1"),
+            Intruder::Job => "docker compose -f other.yaml run --rm -T job".to_owned(),
+        };
+        let script = format!(
+            "until grep -qx {version} {data}/schema; do [ -e over-{version} ] && exit; sleep 0.1; done
+            {command} till 'request {by:?}{version}' ': >/data/go-{version}' end"
+        );
+        let intruder = self.sandbox.start_by_shell(&script, &[]);
+        let result = work();
+        self.sandbox.write(&format!("over-{version}"), "");
+        let answer = intruder.finish().stdout;
+        self.ledger
+            .borrow_mut()
+            .extend(answer.lines().filter(|it| it.contains(',')).map(Into::into));
+        result
+    }
+
     /// Fails unless an order goes through these images. Returns its row.
     #[track_caller]
     pub fn order_through(&self, images: &str) -> String {
@@ -231,25 +287,32 @@ impl Shop {
         row
     }
 
-    /// The confirmed rows of customer and worker that are not in the data.
+    /// The confirmed rows of customer and worker that are not in the data. A restore of the worker's ledger
+    /// takes no confirmation back.
     pub fn missing(&self) -> Rows {
-        let confirmed = &*self.ledger.borrow() | &rows_in(&self.sandbox.host.join("ledger"));
+        let mut confirmed = &*self.ledger.borrow() | &rows_in(&self.sandbox.host.join("ledger"));
+        if self.sandbox.host.join("ledger").exists() {
+            confirmed.extend(self.rows_in_copies_of("/ledger"));
+        }
         &confirmed - &rows_in(&self.sandbox.host.join("data"))
     }
 
-    /// The rows in the copies that `status` lists.
+    /// The rows in the copies of the data that `status` lists.
     pub fn in_copies(&self) -> Rows {
-        let all = ["snapshot", "set_aside"].map(|kind| copies(&self.sandbox, kind)).concat();
-        all.iter().flat_map(|copy| rows_in(text(copy, "/path").as_ref())).collect()
+        self.rows_in_copies_of("/data")
     }
 
-    /// Fails unless the data went back, with only rows that went through `image`.
+    fn rows_in_copies_of(&self, folder: &str) -> Rows {
+        let all = ["snapshot", "set_aside"].map(|kind| copies(&self.sandbox, kind)).concat();
+        let of_folder = all.iter().filter(|copy| text(copy, "/of").ends_with(folder));
+        of_folder.flat_map(|copy| rows_in(text(copy, "/path").as_ref())).collect()
+    }
+
+    /// Fails unless the data was restored, and has every confirmed row.
     #[track_caller]
-    pub fn assert_set_aside_only(&self, image: &str) {
+    pub fn assert_data_restored(&self) {
         assert!(!copies(&self.sandbox, "set_aside").is_empty(), "the data has stayed");
-        let missing = self.missing();
-        assert!(missing.iter().all(|row| row.contains(image)), "{missing:?}");
-        assert!(missing.is_subset(&self.in_copies()), "{missing:?}");
+        assert_eq!(self.missing(), Rows::new());
     }
 
     #[track_caller]

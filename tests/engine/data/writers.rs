@@ -91,21 +91,18 @@ fn orders_through_a_tunnel_stay_if_only_a_backup_tool_fails() {
 }
 
 #[test]
-fn an_application_with_cache_tunnel_and_a_worker_on_its_image_goes_back() {
+fn an_application_with_cache_and_tunnel_goes_back() {
     let Some(shop) = Shop::open(json!({})) else { return };
     let stack = |tag: &str| {
-        // The steps end before the worker could find out that its image is bad.
-        let mut worker = worker(&format!("web:{tag}"));
-        worker["command"] = json!(["till", "write", ": >/ready", "pause 100000"]);
         let cache = till("cache:1", &["listen"]);
-        json!({ "db": db("1"), "cache": cache, "web": app(tag), "worker": worker, "tunnel": shop.tunnel("web") })
+        json!({ "db": db("1"), "cache": cache, "web": app(tag), "tunnel": shop.tunnel("web") })
     };
     shop.deploy(&stack("1"), "changed");
     shop.order_through("tunnel:1,web:1,db:1");
     shop.push(&stack("2-bad"));
     shop.renew("plan").shows(&["have not talked to db", "-tunnel-1"]);
     shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back"));
-    shop.assert_set_aside_only("web:2-bad");
+    shop.assert_data_restored();
     shop.order_through("tunnel:1,web:1,db:1");
 }
 
@@ -160,10 +157,10 @@ fn a_version_that_serves_and_lacks_a_second_port_keeps_its_data() {
     };
     shop.deploy(&stack("1", &["listen", "httpd -p 81"]), "changed");
     shop.push(&stack("2", &["listen"]));
-    sync(&shop.sandbox, 2, "rolled_back").shows(&["not_listening", "lacks only a port"]);
-    shop.assert_data_stayed();
+    shop.with_customer(|| sync(&shop.sandbox, 2, "rolled_back")).shows(&["not_listening"]);
+    shop.assert_orders_stayed("web:2");
     shop.deploy(&stack("3", &[]), "rolled_back");
-    shop.assert_set_aside_only("web:3");
+    shop.assert_data_restored();
 }
 
 #[test]
@@ -176,7 +173,7 @@ fn a_version_that_only_fails_its_check_keeps_its_data_unless_nobody_has_called()
     shop.assert_orders_stayed("web:1-called");
     shop.push(&stack("2"));
     sync(&shop.sandbox, 2, "rolled_back");
-    shop.assert_set_aside_only("web:2");
+    shop.assert_data_restored();
 }
 
 #[test]
