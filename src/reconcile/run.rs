@@ -46,6 +46,7 @@ use crate::context::Context;
 use crate::helper::{self, task::HelperTask};
 use crate::record::{compared, history};
 use crate::report::ServiceReport;
+use crate::snapshots::activity::ActivityWatch;
 use crate::snapshots::traffic::Traffic;
 use admit::{handover, proxy_turn};
 use applied::Applied;
@@ -74,7 +75,7 @@ use scope::{LockedRecord, RunScope};
 use sites::overtaking::Overtaker;
 use sites::touches;
 use skipped_rollback::SkippedRollbacks;
-use snapshots::data_record;
+use snapshots::{activity, data_record};
 use targets::settings;
 use verify::Verifying;
 
@@ -151,14 +152,18 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 12. Apply
         Stage::Apply(phases) => {
+            activity::store(scope, record);
             restarts::apply(phases, scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify
-        Stage::Verify(verifying) => match verifying.advance(scope, plan, record, applied)? {
-            None => Stage::record_or_roll_back(scope, plan, record, applied, report)?,
-            Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, applied, report)?,
-        },
+        Stage::Verify(verifying) => {
+            activity::store(scope, record);
+            match verifying.advance(scope, plan, record, applied)? {
+                None => Stage::record_or_roll_back(scope, plan, record, applied, report)?,
+                Some(other) => Stage::give_way(&other, scope, plan, record, applied, report)?,
+            }
+        }
         // 14. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
@@ -296,6 +301,7 @@ struct Locked {
     state: State,
     /// The network traffic seen since each snapshot. It decides whether that may still be restored.
     traffic: RefCell<Vec<Traffic>>,
+    activity: RefCell<Vec<ActivityWatch>>,
     /// How the compose services compare with git after the run. It is stored when the run ends.
     compared: RefCell<Option<Compared>>,
     jobs_lock: RefCell<Option<JobsLock>>,
@@ -384,10 +390,11 @@ impl Run {
         if ChildRecord::end_leftover(&cx.state.running(name), LEFTOVER_TIMEOUT, clock) {
             log::warn!("{name}: stopped a process that a killed run had left behind");
         }
-        let (record, state, traffic, compared, jobs_lock) = Default::default();
+        let (record, state, traffic, activity, compared, jobs_lock) = Default::default();
         let tracker = Some(Tracker::new(&cx.state, name, &cx.target.tree));
         let began = clock.now();
-        let locked = Locked { tracker, lock, began, record, state, traffic, compared, jobs_lock };
+        let locked =
+            Locked { tracker, lock, began, record, state, traffic, activity, compared, jobs_lock };
         let locked = self.locked.insert(Box::new(locked));
         // Use a shared poll of the engine only if it is newer than the state of this service.
         cx.clients.round.begin_run(cx.state.last_written(name), clock);
@@ -421,9 +428,14 @@ impl Locked {
         // Take another sample of the traffic, if one is due.
         self.traffic.get_mut().iter_mut().for_each(|traffic| traffic.poll_if_due(cx.clients));
         let (traffic, compared) = (Some(&self.traffic), Some(&self.compared));
-        let jobs_lock = Some(&self.jobs_lock);
-        let scope =
-            RunScope { traffic, compared, jobs_lock, ..RunScope::sync(cx, service, &self.lock) };
+        let (activity, jobs_lock) = (Some(&self.activity), Some(&self.jobs_lock));
+        let scope = RunScope {
+            traffic,
+            activity,
+            compared,
+            jobs_lock,
+            ..RunScope::sync(cx, service, &self.lock)
+        };
         let mut record = LockedRecord::new(scope, &self.lock, &mut self.record);
         cx.clients.tracker.replace(self.tracker.take());
         let turn = advance(scope, &mut record, &mut self.state);

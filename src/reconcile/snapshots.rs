@@ -13,12 +13,13 @@
 //! - `outside` finds what belongs with a snapshot and would not go back with it.
 //! - `copy` takes the snapshot with its writers stopped, and `live_copy` while they run. `quota` keeps
 //!   the live ones from filling a disk.
-//! - `traffic` and `neighbours` see who could write afterwards, since a restore would undo those
-//!   writes. `unattended` judges a change that no run watched because renew was killed.
+//! - `activity` logs what the owners and clients do afterwards, and `traffic` and `neighbours` see who else
+//!   could write, since a restore would undo those writes.
 //! - `restore` exchanges the folders, and `git_repositories` tells whether that may move the branch.
 //!
 //! Data that a person has moved to another place is the subject of `reconcile::moved_data`.
 
+pub mod activity;
 pub mod candidates;
 pub mod copy;
 pub mod cover;
@@ -33,7 +34,6 @@ pub mod places;
 pub mod quota;
 pub mod restore;
 pub mod traffic;
-pub mod unattended;
 pub mod users;
 
 use crate::context::Context;

@@ -123,6 +123,11 @@ impl DataTies {
         self.get(key).is_some_and(|member| member.role == role)
     }
 
+    /// Returns true for a one-shot that another compose service waits for, such as a migration.
+    pub fn is_awaited_one_shot(&self, key: &ServiceKey) -> bool {
+        self.has_role(key, Role::Job) && !self.graph.sources(&[Edge::DependsOn], key).is_empty()
+    }
+
     /// The compose services that one depends on, names or joins.
     pub fn calls(&self, key: &ServiceKey) -> Keys {
         self.graph.targets(key, CALLS)

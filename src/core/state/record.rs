@@ -488,6 +488,7 @@ mod tests {
             include_str!("../../../tests/golden/service-record-v1-seen.json"),
             include_str!("../../../tests/golden/service-record-v1-partial.json"),
             include_str!("../../../tests/golden/service-record-v1-live.json"),
+            include_str!("../../../tests/golden/service-record-v1-activity.json"),
             include_str!("../../../tests/golden/service-record-v1-waiting.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::ServiceRecord;
 use super::storage::file::is_zero;
 use crate::decide::plan::ServiceKey;
+use crate::decide::served::ActivityLog;
 use crate::decide::snapshots::Method;
 use renew_base::sys::disk::folders;
 use renew_base::text::size::bytes;
@@ -53,6 +54,9 @@ pub struct DataRecord {
     /// are restored only if no such pair has talked.
     #[serde(skip_serializing_if = "is_zero")]
     pub silences: BTreeSet<(ServiceKey, String)>,
+    /// What has happened to the data of each snapshot that is fresh or due.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub activity: Vec<ActivityLog>,
     /// The copies that are restored only if the old version fails on the present data.
     #[serde(skip_serializing_if = "is_zero")]
     pub last_resort: ChosenSnapshots,

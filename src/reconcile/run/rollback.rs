@@ -29,6 +29,7 @@ use super::comparison::Comparison;
 use super::plan::Plan;
 use super::scope::{LockedRecord, RunScope};
 use super::skipped_rollback::not_rolled_back;
+use super::snapshots::activity;
 use super::snapshots::snapshot_need::names;
 use super::targets::Target;
 use super::ties::demands_rollback;
@@ -193,8 +194,11 @@ fn schedule_restore(scope: RunScope<'_>, failure: &Failure, record: &mut Record)
     if !back_with_data.is_empty() {
         record.data.due.clone_from(&data_rollback.copies);
         record.data.silences.clone_from(&data_rollback.silences);
-    } else if matches!(data_rollback.why_data_stays, None | Some(Stays::Writer(_)))
-        && culprits.keys().all(|key| demands_rollback(scope, key))
+        record.data.activity = activity::logs(scope);
+    } else if matches!(
+        data_rollback.why_data_stays,
+        None | Some(Stays::Writer(_) | Stays::Unwatched)
+    ) && culprits.keys().all(|key| demands_rollback(scope, key))
         && data_rollback.users.iter().all(|key| goes_back(key) || is_done(key))
     {
         // There is no reason against an automatic restore, or only that somebody may have written

@@ -11,6 +11,7 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use crate::context::Context;
+use crate::snapshots::activity::ActivityWatch;
 use crate::snapshots::traffic::Traffic;
 use RunKind::*;
 use renew_base::problem::Problem;
@@ -35,6 +36,8 @@ pub struct RunScope<'a> {
     /// The network traffic that the run and its inner runs have seen since each snapshot of data. It
     /// decides whether that may still be restored. A preview takes no snapshot, and has none.
     pub traffic: Option<&'a RefCell<Vec<Traffic>>>,
+    /// The same for what the owners and clients of that data have done.
+    pub activity: Option<&'a RefCell<Vec<ActivityWatch>>>,
     /// How the compose services compare with git, as this run or one of its inner runs has last
     /// found. It is stored when the run ends.
     pub compared: Option<&'a RefCell<Option<Compared>>>,
@@ -77,6 +80,7 @@ impl<'a> RunScope<'a> {
             lock: None,
             kind: Plan,
             traffic: None,
+            activity: None,
             compared: None,
             jobs_lock: None,
             is_in_window: false,

@@ -3,13 +3,15 @@
 //!
 //! `snapshot_need` plans a snapshot, which `forecast` describes for `renew plan` and `entries` for the
 //! record. After a failure, `data_rollback` decides whether it may be restored, with facts from
-//! `since_snapshot`. `data_record` keeps the list of snapshots in the service's state file up to date,
-//! and `data_report` says what became of the data.
+//! `activity` and `since_snapshot`, and `late_check` asks again at the stop. `data_record` keeps the list of
+//! snapshots in the service's state file up to date, and `data_report` says what became of the data.
 
+pub mod activity;
 pub mod data_record;
 pub mod data_report;
 pub mod data_rollback;
 pub mod entries;
 pub mod forecast;
+pub mod late_check;
 pub mod since_snapshot;
 pub mod snapshot_need;

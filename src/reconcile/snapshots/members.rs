@@ -199,6 +199,34 @@ pub fn is_of_release(record: &Record, container: &Container) -> bool {
     record.service(&container.key()).is_some_and(|past| past.containers.contains(&container.id.0))
 }
 
+/// The containers that an unfinished change (an *attempt*) has made for another version than the
+/// release, the last version that was verified. They may have changed data.
+///
+/// A container that is created but not started counts once the old one is gone: its hook may have
+/// run, and the engine finishes a start although the run that asked for it was killed.
+pub fn new_containers<'o>(
+    record: &'o Record,
+    observation: &'o Observation,
+) -> impl Iterator<Item = &'o Container> {
+    observation.containers.iter().filter(|container| {
+        let key = container.key();
+        record.attempt(&key).is_some_and(|attempt| {
+            // An attempt that only recreates the released version brings nothing new.
+            let is_release = record.service(&key).is_some_and(|past| {
+                past.image_id == container.image_id.0
+                    && past.definition_sha256 == attempt.goal.definition_sha256
+            });
+            let is_replaced = !observation.containers_of(&key).any(|it| is_of_release(record, it));
+            // `before` has the containers from the start of the attempt. They are old, unless an
+            // earlier try was interrupted (`cut_off`) and has left one that is not of the release.
+            (container.state != State::Created || is_replaced)
+                && (!attempt.before.contains(&container.id.0)
+                    || attempt.cut_off > 0 && !is_of_release(record, container))
+                && !is_release
+        })
+    })
+}
+
 /// How requests from outside the service can reach a compose service, if they can.
 fn reach(
     model: Model<'_>,

@@ -14,11 +14,9 @@ use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
 use super::members::has_run;
-use super::traffic::{Traffic, keep_networks, may_listen};
-use crate::observe::listeners::{provider_of, siblings, socket_mounts};
+use super::traffic::{Traffic, keep_networks};
+use crate::observe::listeners::{provider_of, socket_mounts};
 use renew_base::problem::Problem;
-use renew_base::sys::net::ports::inside::listens_on_loopback;
-use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, ContainerId, Engine, Inspected};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::ServiceKey;
@@ -152,22 +150,6 @@ impl<'a> Neighbourhood<'a> {
     }
 }
 
-/// Returns true if a container runs and others could call it: on a port, on a socket in a mount, or
-/// on the loopback address of a network that it shares.
-///
-/// # Errors
-/// Fails if the engine does not answer.
-pub fn takes_calls(clients: &Clients<'_>, container: &Inspected) -> Result<bool, Problem> {
-    if !container.has_process() {
-        return Ok(false);
-    }
-    if may_listen(container) || !folders_with_sockets(container).is_empty() {
-        return Ok(true);
-    }
-    Ok(listens_on_loopback(container.id.as_str(), container.pid)
-        && (container.network_mode == "host" || !siblings(clients, container)?.is_empty()))
-}
-
 /// The addresses of a container in the networks that it shares with an `other`; `None` if there are
 /// no such.
 fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAddr>> {
@@ -179,6 +161,6 @@ fn addresses_beside(container: &Container, other: &Container) -> Option<Vec<IpAd
 }
 
 /// The mounts in which a container has a Unix socket.
-fn folders_with_sockets(container: &Inspected) -> Vec<Data> {
+pub fn folders_with_sockets(container: &Inspected) -> Vec<Data> {
     socket_mounts(container).into_iter().filter_map(written).collect()
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use renew_base::problem::Problem;
-use renew_base::sys::net::ports::inside::listening;
+use renew_base::sys::net::ports::inside::{listening, listening_on_udp};
 use renew_base::sys::net::ports::{InnerPorts, Protocol, peers};
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{
@@ -32,7 +32,7 @@ use renew_core::decide::snapshots::writers::Contact;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The longest time without a poll in which no entry can have come and gone. The kernel keeps one
 /// for 60 s.
-const GAP_MAX: Duration = Duration::from_secs(50);
+pub const GAP_MAX: Duration = Duration::from_secs(50);
 /// The first port that the kernel hands out to clients (ip(7), `ip_local_port_range`).
 const EPHEMERAL_PORTS: u16 = 32768;
 
@@ -254,9 +254,9 @@ pub fn may_listen(container: &Inspected) -> bool {
 }
 
 /// Returns true if a container listens on UDP. Only an answer leaves a trace, and a datagram needs none.
-fn takes_datagrams(container: &Inspected) -> bool {
-    let open = listening(container.id.as_str(), container.pid).map(without_clients);
-    open.unwrap_or_default().iter().any(|(_, protocol)| *protocol == Protocol::Udp)
+pub fn takes_datagrams(container: &Inspected) -> bool {
+    let open = listening_on_udp(container.id.as_str(), container.pid);
+    open.is_some_and(|open| !without_clients(open).is_empty())
 }
 
 /// Leaves out the UDP sockets on ephemeral ports, which a program opens for its own requests.

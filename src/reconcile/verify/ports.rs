@@ -50,12 +50,6 @@ pub enum Version {
 }
 
 impl OwedPorts {
-    /// Returns true if a container is seen to listen on one of the ports that it owes.
-    pub fn has_any(&self, container: &Inspected) -> bool {
-        let open = listening(container.id.as_str(), container.pid);
-        open.is_some_and(|open| !open.is_disjoint(&self.of(container)))
-    }
-
     /// The inodes of the sockets with which a container listens on the ports that it owes.
     pub fn sockets(&self, container: &Inspected) -> BTreeSet<u64> {
         let owed = self.of(container);

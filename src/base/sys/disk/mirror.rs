@@ -13,6 +13,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "works on folders that belong to containers")]
 
+mod changes;
 mod divergence;
 mod listing;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use std::{fs, io};
 use super::beneath::Beneath;
 use super::folders::{Limit, ONE_BY_ONE_MAX};
 use crate::sys::threads::cancel::Cancel;
+pub use changes::changes_after;
 pub use divergence::{Divergence, divergence};
 use listing::{Listing, Stamp, go_on, has_reliable_times, is_gone};
 use transfer::Transfer;

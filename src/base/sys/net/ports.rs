@@ -3,6 +3,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "reads /proc")]
 
+pub mod connections;
 pub mod inside;
 pub mod peers;
 

@@ -130,7 +130,16 @@ impl Engine {
 
     /// Opens the stream of the events that match the filters.
     pub(super) fn subscribe(&self, filters_json: &str) -> Result<OpenConnection, EngineError> {
-        let path = format!("/v{}/events?filters={}", self.version, escape(filters_json));
+        self.subscribe_with(filters_json, "")
+    }
+
+    /// The same with `more` parameters, each after an `&`.
+    pub(super) fn subscribe_with(
+        &self,
+        filters_json: &str,
+        more: &str,
+    ) -> Result<OpenConnection, EngineError> {
+        let path = format!("/v{}/events?filters={}{more}", self.version, escape(filters_json));
         OpenConnection::open(&self.socket, &path, self.limits.read)
             .map_err(|cause| EngineError::from_http(&self.socket, HttpError::Io(cause)))
     }

@@ -163,6 +163,8 @@ impl From<Inspected> for types::Inspected {
             ipc_mode: raw.host_config.ipc_mode,
             pid_mode: raw.host_config.pid_mode,
             volumes_from: raw.host_config.volumes_from,
+            shell: raw.config.shell,
+            exec_ids: raw.exec_ids,
         }
     }
 }

@@ -235,7 +235,7 @@ pub(super) fn between(
 }
 
 /// Formats a time as the engine expects it: seconds and nanoseconds since 1970.
-fn instant(at: DateTime<Utc>) -> String {
+pub(super) fn instant(at: DateTime<Utc>) -> String {
     format!("{}.{:09}", at.timestamp(), at.timestamp_subsec_nanos())
 }
 

@@ -12,6 +12,7 @@ mod image_folder;
 pub mod pull;
 mod removals;
 mod resources;
+mod run_events;
 mod subscription;
 pub mod types;
 mod view;
@@ -20,7 +21,7 @@ pub mod wire;
 
 pub use client::{DEFAULT_HOST, Engine};
 pub use containers::archive::{ContainerFile, FileStart};
-pub use containers::exec::{ExecId, exec_exit_code, start_exec};
+pub use containers::exec::{ExecId, exec_exit_code, running_execs, start_exec};
 pub use containers::helper::{create_helper, remove_helper};
 pub use containers::hooks::{Aliases, HOOK, NewHook, has_begun};
 pub use containers::idle::{create_stand_in, is_stand_in};
@@ -40,6 +41,7 @@ pub use events::{
 pub use pull::{ImagePull, PullError, PullFailure, PullProgress};
 pub use removals::{Removal, removals, was_pruned};
 pub use resources::ImageOrigin;
+pub use run_events::{Maker, RunEvent, RunEvents, RunStep};
 pub use subscription::{EngineSubscription, LiveEvent};
 pub use types::{
     AddressPool, Container, ContainerId, ContainerMount, HealthStatus, Healthcheck, Image, ImageId,

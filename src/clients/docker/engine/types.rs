@@ -329,9 +329,28 @@ pub struct Inspected {
     pub arguments: Environment,
     /// The times at which those of its last health checks ended that passed.
     pub passes: Vec<DateTime<Utc>>,
+    /// The `SHELL` of its image; empty for the usual one.
+    pub shell: Vec<String>,
+    /// The ids of the commands that run in it, or did so lately.
+    pub exec_ids: Vec<String>,
 }
 
 impl Inspected {
+    /// Returns true if a command line, with its words joined by blanks, is that of its health check
+    /// (moby `daemon/health.go`).
+    pub fn is_health_check(&self, command: &str) -> bool {
+        let Some((kind, words)) = self.healthcheck.as_ref().and_then(|it| it.command.split_first())
+        else {
+            return false;
+        };
+        let shell = match kind.as_str() {
+            "CMD-SHELL" if self.shell.is_empty() => "/bin/sh -c".to_owned(),
+            "CMD-SHELL" => self.shell.join(" "),
+            _ => String::new(),
+        };
+        format!("{shell} {}", words.join(" ")).trim() == command.trim()
+    }
+
     /// Returns true if the container's process exists: running or paused, not awaiting a restart.
     pub fn has_process(&self) -> bool {
         matches!(self.state, State::Running | State::Paused)

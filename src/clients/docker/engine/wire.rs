@@ -140,6 +140,8 @@ wire!(Inspected {
     created: String,
     args: Vec<String>,
     app_armor_profile: String,
+    #[serde(rename = "ExecIDs")]
+    exec_ids: Vec<String>,
     restart_count: u64,
     state: State,
     config: Config,
@@ -170,6 +172,7 @@ wire!(Config {
     exposed_ports: BTreeMap<String, serde_json::Value>,
     env: Vec<String>,
     labels: BTreeMap<String, String>,
+    shell: Vec<String>,
     healthcheck: Healthcheck,
 });
 

@@ -98,14 +98,14 @@ fn an_owner_that_keeps_its_image_holds_its_clients_unless_they_are_in_demand() {
     assert_eq!(names(&ties.held(&group, &parts)), "");
 }
 
-/// Reads who has run: unchanged, in the old version, as a new server, as a new worker, badly, and with
-/// a failed check. The compose services outside the group all run, in one network with its members.
+/// Reads who has run: unchanged, in the old version, well in a new one, and as a part of the failed
+/// change. The compose services outside the group all run, in one network with its members.
 fn since_snapshot(
     ties: &DataTies,
     ran: &str,
     contact: impl Fn(&str, &str) -> Contact,
 ) -> SinceSnapshot {
-    let kinds = [Ran::Unchanged, Ran::Old, Ran::Server, Ran::Worker, Ran::Failed, Ran::Listening];
+    let kinds = [Ran::Unchanged, Ran::Old, Ran::Updated, Ran::FailedChange];
     let mut since = SinceSnapshot::default();
     for (names, how) in ran.split('|').zip(kinds) {
         since.ran.extend(keys(names).into_iter().map(|key| (key, how)));
@@ -130,39 +130,39 @@ fn since_snapshot(
 fn without_sight_data_stays_unless_the_ties_clear_everybody() {
     // The stack; who has run; the compose service through which others could write.
     for (text, ran, expected) in [
-        ("db /d, app >db port, worker >db", "db | | | worker | app", ""),
-        ("db /d, app >db port, worker >db", "db | | app | | worker", "app"),
-        ("db /d, app >db port, migrate >db job", "db | | | | migrate", ""),
-        ("db /d port, app >db", "db | | | | app", "db"),
-        ("db /d port, app >db", "| | db | | app", "db"),
-        ("db /d port, app >db port", "app | | | | db", ""),
-        ("db /d, app >db, backup ~db", "db | | | | app", ""),
-        ("db /d, app >db, backup ~db", "db backup | | | | app", "backup"),
-        ("db /d, app >db, backup ~db", "backup | | db | | app", "backup"),
-        ("db /d, shop >db port, exporter ~db", "db shop | | | | exporter", "shop"),
-        ("db /d, app >db /f port", "app | | | | db", "app"),
-        ("app /d, nginx >app port proxy", "| | | | app", ""),
-        ("app /d, cron /d, nginx >app proxy", "app | | | | cron", "app"),
-        ("app /d, cron /d", "cron | | | | app", ""),
-        ("app /d, cron /d job", "cron | | | | app", "cron"),
-        ("app /d, migrate /d job", "| app | | | migrate", "app"),
-        ("db /d, app >db, migrate >db job", "db | app | | | migrate", "app"),
-        // A new server has served, unless only what failed could call it.
-        ("db /d, api >db, front >api port, x >db", "db | | api | | x", "api"),
-        ("db /d, api >db, tunnel >x, x >db >api port", "db | | api | | x", ""),
-        ("db /d, api >db, tunnel, x >db >api", "db | | api | | x", "api"),
-        ("db /d, app >db, worker >db", "| | db | worker | app", "db"),
-        ("db /d, app >db, migrate >db job", "| | db | migrate | app", ""),
+        ("db /d, app >db port, worker >db", "db | | worker | app", "worker"),
+        ("db /d, app >db port, worker >db", "db | | app | worker", "app"),
+        ("db /d, app >db port, migrate >db job", "db | | | migrate", ""),
+        ("db /d port, app >db", "db | | | app", "db"),
+        ("db /d port, app >db", "| | db | app", "db"),
+        ("db /d port, app >db port", "app | | | db", ""),
+        ("db /d, app >db, backup ~db", "db | | | app", ""),
+        ("db /d, app >db, backup ~db", "db backup | | | app", "backup"),
+        ("db /d, app >db, backup ~db", "backup | | db | app", "backup"),
+        ("db /d, shop >db port, exporter ~db", "db shop | | | exporter", "shop"),
+        ("db /d, app >db /f port", "app | | | db", "app"),
+        ("app /d, nginx >app port proxy", "| | | app", ""),
+        ("app /d, cron /d, nginx >app proxy", "app | | | cron", "app"),
+        ("app /d, cron /d", "cron | | | app", ""),
+        ("app /d, cron /d job", "cron | | | app", "cron"),
+        ("app /d, migrate /d job", "| app | | migrate", "app"),
+        ("db /d, app >db, migrate >db job", "db | app | | migrate", "app"),
+        // A new version that works is a writer, whoever could call it.
+        ("db /d, api >db, front >api port, x >db", "db | | api | x", "api"),
+        ("db /d, api >db, tunnel >x, x >db >api port", "db | | api | x", "api"),
+        ("db /d, app >db, worker >db", "| | db worker | app", "db"),
+        ("db /d, app >db, migrate >db job", "| | db | migrate app", "db"),
+        ("db /d, app >db, migrate >db job", "db | | | migrate app", ""),
         // Neighbours.
-        ("wiki /d, backup >wiki, tunnel", "wiki | | | | backup", "wiki"),
-        ("db /d, app >db >cache, cache, tunnel >app", "db | | | | app", ""),
-        ("db /d, api >db >gate, gate port, x >db", "db | | api | | x", "api"),
-        ("db /d, app >db, cache", "db | | | | app", "db"),
-        ("db /d, app >db, stranger >app", "db | | | | app", "db"),
-        ("db /d, app >db, front >app, tunnel >front", "db | | | | app", ""),
-        ("db /d, app >db >nginx, nginx ~db proxy", "db | | | | app", "db"),
-        ("db /d, app >db >cache, cache /c, tunnel >app", "db cache | | | | app", ""),
-        ("db /d, app >db, migrate >db job, tunnel >app", "db | | | | migrate", ""),
+        ("wiki /d, backup >wiki, tunnel", "wiki | | | backup", "wiki"),
+        ("db /d, app >db >cache, cache, tunnel >app", "db | | | app", ""),
+        ("db /d, api >db >gate, gate port, x >db", "db | | api | x", "api"),
+        ("db /d, app >db, cache", "db | | | app", "db"),
+        ("db /d, app >db, stranger >app", "db | | | app", "db"),
+        ("db /d, app >db, front >app, tunnel >front", "db | | | app", ""),
+        ("db /d, app >db >nginx, nginx ~db proxy", "db | | | app", "db"),
+        ("db /d, app >db >cache, cache /c, tunnel >app", "db cache | | | app", ""),
+        ("db /d, app >db, migrate >db job, tunnel >app", "db | | | migrate", ""),
     ] {
         let ties = stack(text);
         let writer =
@@ -176,15 +176,15 @@ fn sight_clears_a_stranger_and_overrules_a_tie() {
     use Contact::{Direct, Never, Seen};
     // The stack; who has run; the contact between `x` and each member; the silences, or the writer.
     for (text, ran, contact, expected) in [
-        ("db /d, app >db, x", "db | | | | app", Never, Ok(1)),
-        ("db /d, app >db, x >app", "db | | | | app", Never, Ok(0)),
-        ("db /d, app >db, x", "db | | | | app", Seen, Err("db")),
-        ("wiki /d >x, backup >wiki, x", "wiki | | | | backup", Seen, Err("wiki")),
-        ("wiki /d &x, backup >wiki, x", "wiki | | | | backup", Direct, Err("wiki")),
-        ("db /d, app >db, x >db proxy", "db | | | | app", Never, Err("db")),
-        ("db /d, api >db, app >db, x", "db | | api | | app", Never, Err("api")),
-        ("db /d, app /f >db, worker /f >db, x", "db | | | worker | app", Never, Ok(1)),
-        ("app /d, worker /d &x, x", "| | | worker | app", Direct, Err("worker")),
+        ("db /d, app >db, x", "db | | | app", Never, Ok(1)),
+        ("db /d, app >db, x >app", "db | | | app", Never, Ok(0)),
+        ("db /d, app >db, x", "db | | | app", Seen, Err("db")),
+        ("wiki /d >x, backup >wiki, x", "wiki | | | backup", Seen, Err("wiki")),
+        ("wiki /d &x, backup >wiki, x", "wiki | | | backup", Direct, Err("wiki")),
+        ("db /d, app >db, x >db proxy", "db | | | app", Never, Err("db")),
+        ("db /d, api >db, app >db, x", "db | | api | app", Never, Err("api")),
+        ("db /d, app /f >db, worker /f >db, x", "db | | worker | app", Never, Err("worker")),
+        ("app /d, worker /d &x, x", "| | worker | app", Direct, Err("worker")),
     ] {
         let ties = stack(text);
         let since =
@@ -196,32 +196,36 @@ fn sight_clears_a_stranger_and_overrules_a_tie() {
 }
 
 #[test]
-fn only_sight_clears_what_has_failed_a_check_and_an_outsider_counts() {
-    use Contact::{Never, Seen, Unknown};
-    let gateway = &Outsider::Gateway([10, 0, 0, 1].into());
-    let (nobody, blind) = (&Outsider::Never, &Outsider::Unknown);
-    // The stack; who has run; all contacts; the outsider of each member; the writer.
-    for (text, ran, contact, outsider, expected) in [
-        ("app /d port", "||||| app", Never, nobody, ""),
-        ("app /d port", "||||| app", Never, gateway, "app"),
-        ("app /d", "||||| app", Never, blind, "app"),
-        ("app /d port", "|||| app", Never, gateway, ""),
-        ("app /d, nginx >app proxy", "||||| app", Never, nobody, ""),
-        ("app /d, nginx >app proxy", "||||| app", Unknown, nobody, "app"),
-        ("app /d >tunnel, tunnel", "||||| app", Seen, nobody, "app"),
-        ("db /d, app >db port", "db ||||| app", Seen, nobody, ""),
-        ("db /d, app >db port", "app ||||| db", Seen, nobody, "db"),
-        ("db /d, worker >db", "||| worker || db", Seen, nobody, "db"),
-        ("db /d, migrate >db job", "||| migrate || db", Unknown, nobody, ""),
-        ("db /d, app >db", "db |||| app", Unknown, blind, ""),
-        ("db /d, app >db", "db |||| app", Unknown, gateway, "db"),
-        ("db /d, api >db, x >db", "db || api || x", Seen, nobody, ""),
-        ("db /d, api >db, x >db", "db || api || x", Seen, gateway, "api"),
-    ] {
-        let ties = stack(text);
-        let mut since = since_snapshot(&ties, ran, |_, _| contact);
-        since.outsiders = since.ran.keys().map(|key| (key.clone(), outsider.clone())).collect();
-        let writer = ties.rule_out_writers(&since).err();
-        assert_eq!(writer.map(|it| it.key.service).unwrap_or_default(), expected, "{text}: {ran}");
+fn an_outsider_of_a_working_owner_counts() {
+    let ties = stack("db /d, app >db");
+    let gateway = Outsider::Gateway([10, 0, 0, 1].into());
+    for (outsider, expected) in
+        [(Outsider::Never, true), (Outsider::Unknown, true), (gateway, false)]
+    {
+        let mut since = since_snapshot(&ties, "db | | | app", |_, _| Contact::Unknown);
+        since.outsiders.insert(key("db"), outsider.clone());
+        assert_eq!(ties.rule_out_writers(&since).is_ok(), expected, "{outsider:?}");
     }
+}
+
+#[test]
+fn the_data_of_a_change_is_that_which_it_calls_and_which_is_restored() {
+    // The stack, in which `app` fails; the restored data; the owners with which `app` may talk.
+    for (text, places, expected) in [
+        ("db /d, app >db", "/d", "db"),
+        ("db /d, queue /q, app >db >queue", "/d", "db"),
+        ("db /d, pool >db, app >pool", "/d", "db"),
+        ("app /d, cron /d ~app", "/d", "app"),
+        ("db /d, caddy /c proxy, app >db >caddy", "/c /d", "db"),
+    ] {
+        let places = places.split(' ').map(Into::into).collect();
+        assert_eq!(names(&stack(text).called_owners(&keys("app"), &places)), expected, "{text}");
+    }
+}
+
+#[test]
+fn only_a_one_shot_that_is_awaited_belongs_to_a_change() {
+    let ties = stack("db /d, migrate >db job, import >db job, app >db >migrate");
+    let found = ["db", "migrate", "import"].map(|name| ties.is_awaited_one_shot(&key(name)));
+    assert_eq!(found, [false, true, false]);
 }

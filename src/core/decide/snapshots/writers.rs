@@ -1,11 +1,10 @@
-//! Decides if anybody but a failed change may have written to data since its snapshot. The promise:
-//! renew restores data by itself only if it can show that no working container served users.
+//! Decides if a container that has not failed may have written to data since its snapshot. `decide::served`
+//! asks the same of those that have. The promise: an automatic restore removes no confirmed write.
 //!
-//! So the question is asked the other way round. Each owner and client that ran and did not fail is taken
-//! to have served, and each container beside it to have called it, until there is a reason to think
-//! otherwise. There are two such reasons. The better one is sight: the kernel lists those with whom a
-//! container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
-//! A container that has only failed a check may work well, and nothing but sight clears it.
+//! So the question is asked the other way round. An updated container that works is a writer. Each other owner
+//! and client that ran is taken to have served, and each container beside it to have called it, until there is
+//! a reason to think otherwise. There are two such reasons. The better one is sight: the kernel lists those
+//! with whom a container has exchanged packets. Where that list has a gap, the ties in the compose file are left.
 //!
 //! The ties clear two kinds of container, if these call no owner or client that works. The first is
 //! a helper such as a cache: the owners or clients call it, and it has no published port or other
@@ -15,6 +14,7 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::PathBuf;
 
 use super::{DataTies, Keys, Reach, Role, closure};
 use crate::decide::plan::ServiceKey;
@@ -26,7 +26,7 @@ pub struct SinceSnapshot {
     pub ran: BTreeMap<ServiceKey, Ran>,
     /// The members that have not run.
     pub down: Keys,
-    /// The containers that could reach each member that has not failed.
+    /// The containers that could reach each member that is no part of the failed change.
     pub neighbours: BTreeMap<ServiceKey, Vec<Neighbour>>,
     /// What is known of their other callers.
     pub outsiders: BTreeMap<ServiceKey, Outsider>,
@@ -41,14 +41,10 @@ pub enum Ran {
     Unchanged,
     /// It was to change, and its old version ran.
     Old,
-    /// Its new image has not failed, and is not known to be without a port.
-    Server,
-    /// Its new image has not failed, and listens on no port.
-    Worker,
-    /// Its new version has only failed a check, and still runs and listens.
-    Listening,
-    /// Its new version ran and failed in any other way.
-    Failed,
+    /// Its new image has not failed.
+    Updated,
+    /// Its new version has failed, or is a one-shot that another member waits for.
+    FailedChange,
 }
 
 /// A container that has run where it could reach a compose service.
@@ -90,34 +86,22 @@ pub enum Outsider {
     Gateway(IpAddr),
 }
 
-/// The evidence that rules an [`Outsider`] out.
-#[derive(Clone, Copy)]
-pub enum Proof {
-    NoSign,
-    Sight,
-}
-
-impl Proof {
-    pub const ALL: [Proof; 2] = [Proof::NoSign, Proof::Sight];
-
-    /// Its name among [`Silences`], which no container can have.
-    pub fn name(self) -> &'static str {
-        match self {
-            Proof::NoSign => "(no sign of others)",
-            Proof::Sight => "(no others)",
-        }
-    }
-
-    pub fn rules_out(self, outsider: &Outsider) -> bool {
-        matches!((self, outsider), (_, Outsider::Never) | (Proof::NoSign, Outsider::Unknown))
+impl Outsider {
+    /// Returns true if something points to such a caller.
+    pub fn has_left_sign(&self) -> bool {
+        *self > Outsider::Unknown
     }
 }
 
-/// The name among [`Silences`] for an old version that must send no packet at all.
+/// The name among [`Silences`] for an owner that no [`Outsider`] must call. No container can have it.
+pub const NO_OUTSIDER: &str = "(no sign of others)";
+/// The same for an old version that must send no packet at all.
 pub const NO_PACKET: &str = "(no packet)";
+/// The same for a part of the failed change, which must serve nobody.
+pub const NO_SERVICE: &str = "(no others)";
 
 /// Members, each with the name of a container that is no writer only as long as the two do not talk, or
-/// with that of a [`Proof`] which has to last.
+/// with one of the names above.
 pub type Silences = BTreeSet<(ServiceKey, String)>;
 
 /// A compose service through which others could write since a snapshot.
@@ -138,6 +122,20 @@ pub enum WriteSource {
     /// A container of this name ran beside it.
     Neighbour(String, Contact),
     Outsider(Outsider),
+    /// It has a new version that works.
+    Update,
+    /// A command that is not its health check was run in it.
+    Exec,
+    /// A container of this name has started, and could write the data.
+    Job(String),
+    /// It has run for a time for which renew has no evidence.
+    Unwatched,
+    /// It has listened where a call leaves no trace.
+    Untraceable,
+    /// It has accepted a connection from somebody unknown.
+    Accepted,
+    /// It has made a connection that did not lead to the data.
+    Opened,
 }
 
 impl fmt::Display for Writer {
@@ -145,6 +143,20 @@ impl fmt::Display for Writer {
         let name = &self.key.service;
         match &self.source {
             WriteSource::Itself => write!(f, "{name} runs beside the change, and can write"),
+            WriteSource::Update => write!(f, "{name} was updated too, and may have written"),
+            WriteSource::Exec => write!(f, "somebody has run a command in {name}"),
+            WriteSource::Job(job) => write!(f, "{job} has run, and could write to it"),
+            WriteSource::Unwatched => {
+                write!(f, "renew has not watched {name} all the time, so it may have served users")
+            }
+            WriteSource::Untraceable => {
+                write!(
+                    f,
+                    "{name} has listened on UDP or on a shared socket, where calls leave no trace"
+                )
+            }
+            WriteSource::Accepted => write!(f, "{name} has accepted a connection"),
+            WriteSource::Opened => write!(f, "{name} has called something other than its data"),
             WriteSource::Reach(Reach::Port) => {
                 write!(f, "others can write through the published port of {name}")
             }
@@ -198,9 +210,13 @@ pub enum Stays {
     Stopped(ServiceKey),
     /// A restore would replace this container, which has a database outside every mount.
     Unmounted(String),
-    /// This compose service has failed only by a port.
-    Served(ServiceKey),
     Writer(Writer),
+    /// renew has no evidence for a part of the time since the snapshot.
+    Unwatched,
+    /// This file was changed while neither the failed change nor its database ran.
+    ChangedFile(PathBuf),
+    /// Somebody has called an owner or a client while they stopped for the restore.
+    LateCall,
     /// It has all files of its live snapshot as they were, and further ones.
     OnlyAdditions,
     /// It is as its live snapshot has it.
@@ -240,9 +256,11 @@ impl fmt::Display for Stays {
                     "a restore would delete the database that {name} keeps outside every mount"
                 )
             }
-            Stays::Served(key) => {
-                write!(f, "{} lacks only a port, and may have served on another", key.service)
+            Stays::Unwatched => f.write_str("renew has not watched it all the time"),
+            Stays::ChangedFile(file) => {
+                write!(f, "{} was changed while the failed version did not run", file.display())
             }
+            Stays::LateCall => f.write_str("somebody has called while the containers stopped"),
             Stays::Writer(writer) => writer.fmt(f),
             Stays::OnlyAdditions => f.write_str("files were only added"),
             Stays::Untouched => f.write_str("nothing has changed it"),
@@ -251,7 +269,7 @@ impl fmt::Display for Stays {
 }
 
 impl DataTies {
-    /// Shows that only a failed change could write. Returns the silences on which that rests.
+    /// Shows that only the failed change could write. Returns the silences on which that rests.
     ///
     /// # Errors
     /// Fails with the first source of other writes.
@@ -262,50 +280,43 @@ impl DataTies {
                 return Err(Writer { key: key.clone(), source });
             }
         }
+        // The clients that are left can write only through the failed change.
         let mut silences = Silences::new();
-        for (key, how) in &since.ran {
+        for key in since.ran.keys().filter(|key| since.works(key) && self.is_owner(key)) {
             let writer = |source| Writer { key: key.clone(), source };
-            for neighbour in since.neighbours.get(key).into_iter().flatten() {
-                if !self.must_be_cleared(key, *how, neighbour, since) {
+            for Neighbour { name, key: other, contact } in
+                since.neighbours.get(key).into_iter().flatten()
+            {
+                if other.as_ref().and_then(|it| since.ran.get(it)) == Some(&Ran::FailedChange) {
                     continue;
                 }
-                let other = neighbour.key.as_ref().filter(|_| *how != Ran::Listening);
-                let is_excused = other.is_some_and(|it| self.is_excused(it, since));
-                let is_called = other.is_some_and(|it| self.needs(key).contains(it));
-                match neighbour.contact {
+                let is_excused = other.as_ref().is_some_and(|it| self.is_excused(it, since));
+                match contact {
                     Contact::Never | Contact::Unknown if is_excused => {}
-                    Contact::Seen if is_excused && is_called && !self.is_owner(key) => {}
-                    Contact::Never if self.is_owner(key) || *how == Ran::Listening => {
-                        silences.insert((key.clone(), neighbour.name.clone()));
-                    }
-                    contact => {
-                        return Err(writer(WriteSource::Neighbour(
-                            neighbour.name.clone(),
-                            contact,
-                        )));
+                    Contact::Never => silences.extend([(key.clone(), name.clone())]),
+                    Contact::Unknown | Contact::Seen | Contact::Direct => {
+                        return Err(writer(WriteSource::Neighbour(name.clone(), *contact)));
                     }
                 }
             }
-            if let Some((proof, outsider)) =
-                self.owed_proof(key, *how).zip(since.outsiders.get(key))
-            {
-                if !proof.rules_out(outsider) {
+            if let Some(outsider) = since.outsiders.get(key) {
+                if outsider.has_left_sign() {
                     return Err(writer(WriteSource::Outsider(outsider.clone())));
                 }
-                silences.insert((key.clone(), proof.name().to_owned()));
+                silences.insert((key.clone(), NO_OUTSIDER.to_owned()));
             }
         }
         Ok(silences)
     }
 
-    /// The proof that no outsider has called a member; `None` if such a call could write nothing.
-    fn owed_proof(&self, key: &ServiceKey, how: Ran) -> Option<Proof> {
-        match how {
-            Ran::Listening => Some(Proof::Sight),
-            Ran::Server => Some(Proof::NoSign),
-            Ran::Unchanged | Ran::Old => self.is_owner(key).then_some(Proof::NoSign),
-            Ran::Worker | Ran::Failed => None,
-        }
+    /// The owners of some `places` that a `change` calls, and that do not call it. Packets between the two
+    /// bring no writes from elsewhere.
+    pub fn called_owners(&self, change: &Keys, places: &BTreeSet<PathBuf>) -> Keys {
+        let called = Keys::from_iter(change.iter().flat_map(|key| self.needs(key)));
+        let mut owners = &self.owners(places) & &called;
+        owners
+            .retain(|key| self.calls(key).is_disjoint(change) && !self.has_role(key, Role::Proxy));
+        owners
     }
 
     /// Finds a source of writes through a member that the compose file shows.
@@ -315,66 +326,19 @@ impl DataTies {
         how: Ran,
         since: &SinceSnapshot,
     ) -> Option<WriteSource> {
-        let outside_source =
-            || self.reach(key).map(WriteSource::Reach).or_else(|| self.caller(key, how, since));
-        let works = |other: &ServiceKey| since.works(other);
-        let writes_by_itself = match how {
-            Ran::Failed | Ran::Listening => return None,
-            Ran::Worker => return self.reach(key).map(WriteSource::Reach),
-            Ran::Server => return outside_source(),
-            _ if self.owners_of(key).iter().any(works) => true,
+        let own_writes = match how {
+            Ran::FailedChange => return None,
+            Ran::Updated => Some(WriteSource::Update),
+            _ if self.owners_of(key).iter().any(|it| since.works(it)) => Some(WriteSource::Itself),
             // All that it has written went through what failed.
             _ if !self.is_owner(key) => return None,
-            Ran::Old => true,
-            Ran::Unchanged => self.has_role(key, Role::Job),
+            Ran::Old => Some(WriteSource::Itself),
+            Ran::Unchanged => self.has_role(key, Role::Job).then_some(WriteSource::Itself),
         };
-        outside_source().or(writes_by_itself.then_some(WriteSource::Itself))
-    }
-
-    /// Finds a compose service that works and calls a member. For an unchanged member, the other members
-    /// are left out: each of them is asked about by itself.
-    fn caller(&self, key: &ServiceKey, how: Ran, since: &SinceSnapshot) -> Option<WriteSource> {
-        let mut members = Keys::from_iter(since.ran.keys().cloned());
-        members.retain(|other| {
-            how == Ran::Server && since.works(other) && !self.has_role(other, Role::Job)
-        });
-        let mut callers = since.beside.iter().chain(&members);
-        let caller = callers.find(|other| self.calls(other).contains(key))?;
-        Some(WriteSource::Caller(caller.service.clone()))
-    }
-
-    /// Returns true if a `neighbour` of a member counts as a writer until it is cleared.
-    fn must_be_cleared(
-        &self,
-        key: &ServiceKey,
-        how: Ran,
-        neighbour: &Neighbour,
-        since: &SinceSnapshot,
-    ) -> bool {
-        let of_neighbour = neighbour.key.as_ref().and_then(|other| since.ran.get(other));
-        let is_new = matches!(of_neighbour, Some(Ran::Server | Ran::Worker));
-        if matches!(of_neighbour, Some(Ran::Failed | Ran::Listening)) {
-            return false;
-        }
-        match how {
-            Ran::Failed => false,
-            Ran::Listening => neighbour.key.as_ref().is_none_or(|other| {
-                let is_migration = is_new && self.has_role(other, Role::Job);
-                !is_migration && !self.only_answers(other, key)
-            }),
-            _ if is_new => false,
-            Ran::Server => true,
-            // It may listen on the loopback address or on a socket.
-            Ran::Worker => neighbour.contact == Contact::Direct && of_neighbour.is_none(),
-            Ran::Unchanged | Ran::Old => self.is_owner(key),
-        }
-    }
-
-    /// Returns true if packets between an `owner` and a `client` are no calls of that client.
-    fn only_answers(&self, owner: &ServiceKey, client: &ServiceKey) -> bool {
-        self.owners_of(client).contains(owner)
-            && !self.calls(owner).contains(client)
-            && !self.has_role(owner, Role::Proxy)
+        // The other members are left out: each of them is asked about by itself.
+        let caller = since.beside.iter().find(|other| self.calls(other).contains(key));
+        let caller = caller.map(|other| WriteSource::Caller(other.service.clone()));
+        self.reach(key).map(WriteSource::Reach).or(caller).or(own_writes)
     }
 
     /// Returns true if the ties of a compose service say that it brings no writes: it calls no member that
@@ -397,6 +361,6 @@ impl DataTies {
 impl SinceSnapshot {
     /// Returns true if a member has run, and has not failed.
     fn works(&self, key: &ServiceKey) -> bool {
-        self.ran.get(key).is_some_and(|how| !matches!(how, Ran::Failed | Ran::Listening))
+        self.ran.get(key).is_some_and(|how| *how != Ran::FailedChange)
     }
 }

@@ -16,7 +16,7 @@ use crate::preflight::vetoes::{Extent, Source};
 use crate::run::applied::Applied;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
-use crate::run::snapshots::data_rollback;
+use crate::run::snapshots::late_check::{self, LateCheck};
 use crate::run::targets::files::written_files;
 use crate::snapshots::members::is_of_release;
 use crate::snapshots::obstacles::check_users;
@@ -52,6 +52,8 @@ pub struct RestorePlan {
     pub removed: Keys,
     /// All containers that stop, in the order in which they do.
     pub stopping: Vec<Container>,
+    /// `None` if a person has asked for the restore.
+    pub late_check: Option<LateCheck>,
 }
 
 /// Checks that an order can be carried out, and that the data which is due can be restored. An
@@ -206,7 +208,8 @@ impl RestorePlan {
             ties.with_sidecars(&long_running.chain(of_other_version).map(Container::key).collect());
         removed.retain(|key| observation.containers.iter().any(|it| it.belongs_to(key)));
         let stopping = plan.to_stop(scope, &ties, &(&tied | &removed));
-        Ok(Some(RestorePlan { ties, places, tied, users, removed, stopping }))
+        let late_check = LateCheck::begin(scope, record, &ties)?;
+        Ok(Some(RestorePlan { ties, places, tied, users, removed, stopping, late_check }))
     }
 
     /// The actions of the plan, plus a recreation of each compose service that the restore removes
@@ -266,7 +269,12 @@ impl RestorePlan {
         // If renew has begun the restore by itself, a reason to leave the data may have come up
         // since, such as a pause of the service.
         if record.order.is_none()
-            && let Some(why) = data_rollback::late_reason(scope, plan, record, taken)?
+            && let Some(why) = late_check::broken_silence(scope, plan, record, taken)?
+        {
+            return refuse(why.to_string(), "");
+        }
+        if let Some(check) = &self.late_check
+            && let Some(why) = check.before_stop(scope, plan, &self.ties)?
         {
             return refuse(why.to_string(), "");
         }

@@ -16,8 +16,8 @@ use crate::run::applied::{Applied, PendingSnapshot};
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::snapshots::entries::entries;
-use crate::run::snapshots::forecast;
 use crate::run::snapshots::snapshot_need::{SnapshotPlan, due};
+use crate::run::snapshots::{activity, forecast};
 use crate::snapshots::copy::{self, failed};
 use crate::snapshots::live_copy::{Lead, LiveCopy};
 use crate::snapshots::quota::Quota;
@@ -31,7 +31,7 @@ use renew_clients::wait::{Halt, Resumable, WaitReason};
 use renew_core::decide::answers::Phase;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Action, Step};
-use renew_core::decide::snapshots::Method;
+use renew_core::decide::snapshots::{DataGroup, Method};
 use renew_core::state::{CopyStage, DataCopy, Record};
 
 /// The longest time that a start waits for the copy. With the storing of the record, the outage then
@@ -203,6 +203,11 @@ impl Finishing<'_, '_> {
         let mut watch = Traffic::of(Keys::new(), taken);
         let going = Keys::from_iter(due.iter().flat_map(|it| it.going.clone()));
         let running_on = still_running(scope, plan, &going, &mut watch);
+        if !due.is_empty() {
+            let places = due.iter().flat_map(|it| &it.copy.copies).map(|it| it.place.clone());
+            let members = due.iter().flat_map(|it| it.members.clone()).collect();
+            activity::begin(scope, plan, &DataGroup { places: places.collect(), members }, taken);
+        }
         due.iter().for_each(|it| it.copy.finish());
         for PendingSnapshot { mut copy, members, .. } in due {
             if let Err(problem) = copy.await_instant(deadline.saturating_sub(clock.monotonic())) {

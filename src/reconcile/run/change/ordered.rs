@@ -14,13 +14,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use chrono::TimeDelta;
+
 use crate::images::retain;
 use crate::moved_data::moves;
 use crate::report::{Outcome, ServiceReport};
 use crate::run::applied::Applied;
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
-use crate::snapshots::unattended::UNATTENDED_MAX;
 use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem, ask_for_output};
 use renew_core::config::value::choice::FilesAction;
@@ -31,6 +32,9 @@ use renew_core::state::{
     RollbackOrder, ServiceRecord, Standing, keep_networks, releases,
 };
 use renew_stacks::stack::upgrade::upgrade_release_entry;
+
+/// The longest span of writes that is set aside when a restore by hand is undone after a kill.
+const UNATTENDED_MAX: TimeDelta = TimeDelta::minutes(15);
 
 /// Replaces the current release in the record by the ordered one, in memory only. Does nothing
 /// without an open order.

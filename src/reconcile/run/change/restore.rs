@@ -101,6 +101,21 @@ pub fn with_data(
 ) -> Result<(), Problem> {
     let cx = scope.cx;
     report.notes.extend(begin_change(scope, record)?);
+    let mut networks = record.extra_networks.clone();
+    extra_networks::remember(scope, plan, restore_plan.removed.clone(), &mut networks)?;
+    // A caller may come until the last container has stopped. So a restore that nobody has asked for is
+    // stored as begun only afterwards.
+    if let Some(check) = &restore_plan.late_check {
+        let mut stopping = record.clone();
+        stopping.data.stopped.extend(restore_plan.stopping.iter().map(Container::key));
+        record.replace(stopping)?;
+        stop(&restore_plan, scope, record, applied, report)?;
+        if let Some(why) = check.after_stop(scope, plan, record, &restore_plan.ties)? {
+            report.notes.push(format!("the data stays: {why}"));
+            call_off(record);
+            return record.store();
+        }
+    }
     // The restored data may contain the git server of this very repository. The tip of the branch
     // is noted, so that later runs notice if the restore has set the branch back.
     if git_repositories::may_be_restored(record, cx.clients.clock)
@@ -111,30 +126,37 @@ pub fn with_data(
     let mut new_record = record.clone();
     enter_copies(&restore_plan, &plan.members(scope)?, &mut new_record);
     enter_containers(&restore_plan, plan, &mut new_record);
-    extra_networks::remember(
-        scope,
-        plan,
-        restore_plan.removed.clone(),
-        &mut new_record.extra_networks,
-    )?;
+    new_record.extra_networks = networks;
     ordered::begin(scope, plan, record, new_record)?;
 
-    let RestorePlan { ties, places, stopping, .. } = restore_plan;
-    // The owners that run the release get extra time to stop. A container that has to be killed
-    // gives a warning.
-    let of_release =
-        stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
-    let kills = vacate::stop(cx, record, &stopping, &(&ties.owners(&places) & &of_release))?;
-    kills.into_iter().for_each(|it| report.warn(it));
+    if restore_plan.late_check.is_none() {
+        stop(&restore_plan, scope, record, applied, report)?;
+    }
     // This exchanges the data with the snapshot, by the same path as in the run after a kill.
     data_record::resume(scope, record)?;
-    let paths: Vec<&Path> = places.iter().map(AsRef::as_ref).collect();
+    let paths: Vec<&Path> = restore_plan.places.iter().map(AsRef::as_ref).collect();
     for Container { name, .. } in Users::running_in(cx.clients.engine()?, &paths)? {
         report.notes.push(format!(
             "{name} still reads the replaced data; `docker restart {name}` gives it the restored"
         ));
     }
-    applied.stopped_for_data = Some(DataStop { ties, containers: stopping });
+    Ok(())
+}
+
+/// Stops the clients and owners. The owners that run the release get extra time, and a container that has
+/// to be killed gives a warning.
+fn stop(
+    RestorePlan { ties, places, stopping, .. }: &RestorePlan,
+    scope: RunScope<'_>,
+    record: &mut Record,
+    applied: &mut Applied,
+    report: &mut ServiceReport,
+) -> Result<(), Problem> {
+    let of_release =
+        stopping.iter().filter(|it| is_of_release(record, it)).map(Container::key).collect();
+    let kills = vacate::stop(scope.cx, record, stopping, &(&ties.owners(places) & &of_release))?;
+    kills.into_iter().for_each(|it| report.warn(it));
+    applied.stopped_for_data = Some(DataStop { ties: ties.clone(), containers: stopping.clone() });
     Ok(())
 }
 

@@ -18,6 +18,7 @@ use crate::run::admit::blocked;
 use crate::run::applied::{Applied, DataStop};
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
+use crate::run::snapshots::activity;
 use crate::run::snapshots::entries::entries;
 use crate::run::snapshots::snapshot_need::{SnapshotPlan, due, running_job, without_snapshot};
 use crate::run::snapshots::{data_record, forecast};
@@ -150,6 +151,7 @@ impl Snapshotting {
             watch.poll_if_due(scope.cx.clients);
             traffic.borrow_mut().push(watch);
         }
+        activity::begin(scope, plan, &snapshot.group, *writers_stopped_at);
         Ok(())
     }
 }

@@ -8,14 +8,14 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::data_rollback;
-use super::data_rollback::{Change, Served};
+use super::data_rollback::Change;
+use super::{activity, data_rollback};
 use crate::report::{STEP_LOG, ServiceReport};
 use crate::run::applied::Applied;
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
+use crate::snapshots::members::new_containers;
 use crate::snapshots::places::contexts_with_copies;
-use crate::snapshots::unattended::{has_served, new_containers};
 use crate::snapshots::{announce_deletion, delete_unused, quota, restore};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::container;
@@ -64,38 +64,16 @@ pub fn review(
     plan: &Plan,
     record: &mut LockedRecord<'_>,
 ) -> Result<(), Problem> {
-    let Some(taken) = record.data.at(CopyStage::Fresh).map(|copy| copy.taken).next() else {
+    if record.data.at(CopyStage::Fresh).next().is_none() {
         return Ok(());
-    };
-    let Plan { target, observation, .. } = plan;
-    // After a reboot the old containers may have run again and taken writes. Only those containers
-    // show that, so it is checked before they are replaced.
-    let others_wrote = || {
-        let changed: Keys = plan
-            .actions
-            .iter()
-            .map(Action::key)
-            .filter(|key| record.attempt(key).is_some())
-            .collect();
-        // Ask whether the data would have to stay if every unfinished change failed now.
-        let served = Served { if_called: changed.clone(), ..Served::default() };
-        let back = data_rollback::find(
-            scope,
-            plan,
-            record,
-            &Change { changed: &changed, failed: &changed, served: &served },
-            &changed,
-        )?;
-        Ok::<_, Problem>(back.is_some_and(|back| back.why_data_stays.is_some()))
-    };
+    }
     // An attempt is a change that has begun, and an order is a rollback that a person has
     // requested. Without either, the snapshot is not needed. It stays fresh only if a new version
     // has containers, and neither that version nor anybody else can have written users' data.
     let stage = if record.attempts.is_empty() && record.order.is_none() {
         CopyStage::Unused
-    } else if new_containers(record, observation).next().is_none()
-        || has_served(scope.cx.clients, &target.stacks, record, observation, taken)?
-        || others_wrote()?
+    } else if new_containers(record, &plan.observation).next().is_none()
+        || has_other_writer(scope, plan, record)?
     {
         CopyStage::Kept
     } else {
@@ -103,6 +81,22 @@ pub fn review(
     };
     record.data.advance(CopyStage::Fresh, stage);
     record.store()
+}
+
+/// Goes on watching the data of a fresh snapshot, and returns true if it would not be restored if every
+/// unfinished change failed now. After a reboot the old containers may have run again and taken writes. Only
+/// those containers show that, so it is asked before they are replaced.
+fn has_other_writer(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<bool, Problem> {
+    let fresh = Vec::from_iter(record.data.at(CopyStage::Fresh));
+    let ties = plan.members(scope)?.ties(&fresh.iter().map(|it| it.place.clone()).collect())?;
+    if activity::observe(scope, record, &ties, &fresh)?.is_none() {
+        return Ok(true);
+    }
+    let keys = plan.actions.iter().map(Action::key);
+    let changed = Keys::from_iter(keys.filter(|key| record.attempt(key).is_some()));
+    let change = Change { changed: &changed, failed: &changed };
+    let rollback = data_rollback::find(scope, plan, record, &change, &changed)?;
+    Ok(rollback.is_some_and(|it| it.why_data_stays.is_some()))
 }
 
 /// Turns the fresh snapshot of this run into a kept one in the `new` record. Of the compose
@@ -132,8 +126,11 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Rec
     // The change is over, so no client is kept down for it and no restore is kept in reserve.
     new.data.held.clear();
     new.data.last_resort.clear();
-    // `silences` are the conditions of a restore that is `due`, and are dropped if none is.
-    new.data.silences.retain(|_| !new.data.due.is_empty());
+    // These are the conditions of a restore that is `due`, and are dropped if none is.
+    if new.data.due.is_empty() {
+        new.data.silences.clear();
+        new.data.activity.clear();
+    }
     // Note the build contexts that contain a folder of snapshots.
     let stacks = &plan.target.stacks.list;
     new.data.contexts = contexts_with_copies(scope.service, stacks, &new.data, scope.cx.git);

@@ -68,10 +68,7 @@ pub fn add(
             .extend(left_out.map(|names| format!("not in the copy, and so not back: {names}")));
     } else if matches!(record.order_stage(), Some(OrderStage::Begun(_))) && report.error.is_none() {
         tell_of_newer_data(scope, record, applied, report);
-    } else if report.error.is_some()
-        && (has_failed || !applied.tried.is_empty())
-        && !matches!(applied.data_stays, Some(Stays::Untouched))
-    {
+    } else if report.error.is_some() && (has_failed || !applied.tried.is_empty()) {
         tell_that_data_stays(scope, plan, record, applied, outcome, report);
     }
 }
@@ -106,7 +103,8 @@ fn tell_that_data_stays(
     outcome: Outcome,
     report: &mut ServiceReport,
 ) {
-    let offer = way_back(scope.name(), record).map(|(copy, command)| {
+    let failed = applied.failed().into_keys().collect();
+    let offer = way_back(scope.name(), record, &failed).map(|(copy, command)| {
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
         let parts = record.data.copies.iter().filter(|it| it.is_beside(copy));
         let lacks = DataCopy::left_out_of(parts).map(|names| format!(", which lacks {names}"));
@@ -117,6 +115,7 @@ fn tell_that_data_stays(
     }
     let why = applied.data_stays.as_ref().map(|it| format!(", because {it}")).unwrap_or_default();
     let written = match outcome {
+        _ if matches!(applied.data_stays, Some(Stays::Untouched)) => Vec::new(),
         // What renew cannot look up may exist.
         Outcome::RolledBack => written_by_failed(scope, plan, record, applied)
             .unwrap_or_else(|_| vec!["its data".to_owned()]),
@@ -179,8 +178,8 @@ fn written_by_failed(
 /// Returns the snapshot to offer after a failure, with the command that restores it. A snapshot
 /// that was taken while an earlier failed change was in place belongs to no release, but still has
 /// the data from before this change.
-fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)> {
-    let of_release = snapshot_before_failure(record);
+fn way_back<'r>(name: &str, record: &'r Record, failed: &Keys) -> Option<(&'r DataCopy, String)> {
+    let of_release = snapshot_before_failure(record, failed);
     if let Some(copy) = of_release.filter(|_| record.is_release()) {
         return Some((copy, format!("renew rollback {name} --to {} --with-data", copy.release)));
     }
@@ -191,9 +190,9 @@ fn way_back<'r>(name: &str, record: &'r Record) -> Option<(&'r DataCopy, String)
 
 /// Returns the snapshot that would put the data back to the current release, if it is worth
 /// offering. It is if it was taken for this change, if another image has since run on its data and
-/// failed, or if an operator holds the service on this release. There is none while an order of
-/// `renew rollback` is open.
-fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
+/// failed, if one of its owners or clients has `failed` now, as after a revert, or if an operator holds
+/// the service on this release. There is none while an order of `renew rollback` is open.
+fn snapshot_before_failure<'r>(record: &'r Record, failed: &Keys) -> Option<&'r DataCopy> {
     // The quarantine lists the versions that have failed.
     let all = record.quarantine.values().flat_map(BTreeMap::values).flatten();
     let last_failure = all.map(|entry| entry.since).max();
@@ -209,7 +208,7 @@ fn snapshot_before_failure(record: &Record) -> Option<&DataCopy> {
     let mut copies = record.data.going_back(record, &Release::of(record)).into_iter();
     copies.find(|copy| {
         let is_of_change = copy.stage == CopyStage::Fresh
-            || copy.writers.iter().any(|it| has_other_image(copy, it));
+            || copy.writers.iter().any(|it| has_other_image(copy, it) || failed.contains(&it.0));
         record.order.is_none() && (is_of_change || record.hold.is_some())
     })
 }

@@ -11,23 +11,20 @@ use std::path::Path;
 
 use chrono::{DateTime, Utc};
 
-use super::since_snapshot;
-use super::since_snapshot::with_neighbourhood;
 use super::snapshot_need::outside_tie;
+use super::{activity, since_snapshot};
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::skipped_rollback::hindrance;
 use crate::run::targets::unmounted::has_database;
 use crate::snapshots::members::is_of_release;
-use crate::snapshots::neighbours::takes_calls;
-use crate::snapshots::traffic::may_listen;
 use crate::snapshots::users::Users;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::mirror::{Divergence, divergence};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::snapshots::writers::{
-    Contact, NO_PACKET, OutsideTie, Proof, Ran, Silences, Stays, WriteSource, Writer,
+    NO_PACKET, NO_SERVICE, OutsideTie, Ran, Silences, Stays,
 };
 use renew_core::decide::snapshots::{DataGroup, DataTies};
 use renew_core::events;
@@ -53,17 +50,14 @@ pub struct Change<'a> {
     pub changed: &'a Keys,
     /// Those that have failed.
     pub failed: &'a Keys,
-    /// The failed ones that may have served users nevertheless.
-    pub served: &'a Served,
 }
 
-/// The failed compose services that may have worked all the same.
-#[derive(Default)]
-pub struct Served {
-    /// Those that have worked, except that a port was missing.
-    pub surely: Keys,
-    /// Those that are only known to have failed a check, and so may have answered a caller.
-    pub if_called: Keys,
+impl Change<'_> {
+    /// Returns true for a compose service that has failed, and for a migration. Their writes are what a
+    /// restore is meant to undo.
+    pub fn has_part(&self, ties: &DataTies, key: &ServiceKey) -> bool {
+        self.changed.contains(key) && (self.failed.contains(key) || ties.is_awaited_one_shot(key))
+    }
 }
 
 /// Finds the snapshot that was taken for a failed change, and judges whether renew may restore it.
@@ -89,7 +83,9 @@ pub fn find(
     let group = ties.group_of(involved_in_failure);
     fresh.retain(|copy| group.places.contains(&copy.place));
     let Some(snapshot_at) = fresh.iter().map(|copy| copy.taken).min() else { return Ok(None) };
-    let mut ran = ran(scope, plan, record, change, &group, snapshot_at)?;
+    let mut ran = ran(scope, plan, record, &ties, change, &group, snapshot_at)?;
+    let mut failed_change = group.members.clone();
+    failed_change.retain(|key| change.has_part(&ties, key));
     let places: Vec<&Path> = group.places.iter().map(AsRef::as_ref).collect();
     let users = Users::of(members.engine, &places, |key| members.keys.contains(key))?;
     // A restore needs that no container outside this service writes to the data, and that nothing,
@@ -106,8 +102,8 @@ pub fn find(
     ran.retain(|key, _| !silent.contains(key));
 
     // The data stays if it belongs with something that would not go back, if not all of it was
-    // copied, if a person may have repaired it during a pause, or if the new version has served
-    // users. Otherwise it goes back only if every writer but the failed version can be ruled out.
+    // copied, or if a person may have repaired it during a pause. Otherwise it goes back only if every
+    // writer but the failed version can be ruled out, and that version has served nobody.
     let mut verdict = if let Some(tie) = tie_of(scope, plan, &group, &fresh)? {
         Err(Stays::Tied(tie))
     } else if fresh.iter().any(|copy| copy.is_partial) {
@@ -118,16 +114,20 @@ pub fn find(
         group.members.iter().find(|it| plan.observation.observed.stopped.contains_key(it))
     {
         Err(Stays::Stopped(key.clone()))
-    } else if let Some(key) = change.served.surely.intersection(&group.members).next() {
-        Err(Stays::Served(key.clone()))
     } else {
         let since = since_snapshot::observe(scope, plan, &group, ran, snapshot_at)?;
         let silences = ties.rule_out_writers(&since).map_err(Stays::Writer);
         silences.and_then(|it| keep_changed(&fresh, &mut copies).map(|()| it))
     };
+    fresh.retain(|copy| copies.contains_key(&copy.path));
     if verdict.is_ok() {
-        let places = fresh.iter().filter(|it| copies.contains_key(&it.path)).map(|it| &*it.place);
-        let endangered = with_own_database(scope, plan, record, &ties, &Vec::from_iter(places))?;
+        let watched = activity::observe(scope, record, &ties, &fresh)?;
+        let writer = activity::other_writer(scope, plan, &ties, &failed_change, watched.as_deref());
+        verdict = writer?.map_or(verdict, Err);
+    }
+    if verdict.is_ok() {
+        let places = Vec::from_iter(fresh.iter().map(|it| &*it.place));
+        let endangered = with_own_database(scope, plan, record, &ties, &places)?;
         verdict = endangered.map_or(verdict, |name| Err(Stays::Unmounted(name)));
     }
     Ok(Some(DataRollback {
@@ -136,6 +136,7 @@ pub fn find(
         why_data_stays: verdict.clone().err(),
         silences: verdict.map_or(Silences::new(), |mut all| {
             all.extend(silent.into_iter().map(|key| (key, NO_PACKET.to_owned())));
+            all.extend(failed_change.into_iter().map(|key| (key, NO_SERVICE.to_owned())));
             all
         }),
     }))
@@ -193,59 +194,8 @@ fn keep_changed(fresh: &[&DataCopy], chosen: &mut ChosenSnapshots) -> Result<(),
     }
 }
 
-/// Checks once more, right before the owners stop for a restore that renew has begun by itself.
-/// Returns a reason to leave the data that has come up since `find` judged the snapshot, such as a
-/// pause or a call to an owner.
-pub fn late_reason(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    record: &Record,
-    snapshot_at: DateTime<Utc>,
-) -> Result<Option<Stays>, Problem> {
-    if was_paused(scope, snapshot_at)? {
-        return Ok(Some(Stays::Paused));
-    }
-    // The restore was decided on the condition that certain callers have not talked to an owner.
-    // The record lists these pairs as `silences`. Check that each still holds.
-    let silences = &record.data.silences;
-    let owners: BTreeSet<&ServiceKey> = silences.iter().map(|(owner, _)| owner).collect();
-    if owners.is_empty() {
-        return Ok(None);
-    }
-    with_neighbourhood(scope, plan, snapshot_at, |host| {
-        for container in owners.into_iter().flat_map(|key| plan.observation.containers_of(key)) {
-            let key = container.key();
-            if silences.contains(&(key.clone(), NO_PACKET.to_owned()))
-                && !host.is_silent(container)?
-            {
-                return Ok(Some(Stays::Writer(Writer { key, source: WriteSource::Itself })));
-            }
-            // The containers that can reach the owner, as through a shared network.
-            for neighbour in host.around(container)? {
-                let pair = (container.key(), neighbour.name);
-                if neighbour.contact != Contact::Never && silences.contains(&pair) {
-                    let source = WriteSource::Neighbour(pair.1, neighbour.contact);
-                    return Ok(Some(Stays::Writer(Writer { key: pair.0, source })));
-                }
-            }
-            // All other callers, such as programs on the host, are the "outsider". For them, a
-            // silence has the name of the required kind of proof in place of a container's name.
-            let outsider = host.outsider(container)?;
-            let is_required =
-                |proof: &Proof| silences.contains(&(key.clone(), proof.name().to_owned()));
-            if Proof::ALL.iter().any(|proof| is_required(proof) && !proof.rules_out(&outsider)) {
-                return Ok(Some(Stays::Writer(Writer {
-                    key,
-                    source: WriteSource::Outsider(outsider),
-                })));
-            }
-        }
-        Ok(None)
-    })
-}
-
 /// Returns true if the service is paused now, or a pause has begun `since` a time.
-fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
+pub(super) fn was_paused(scope: RunScope<'_>, since: DateTime<Utc>) -> Result<bool, Problem> {
     let state = &scope.cx.state;
     Ok(pause::active(state, scope.name(), scope.now())?.is_some()
         || events::has_pause(state, scope.name(), since)?)
@@ -257,7 +207,8 @@ fn ran(
     scope: RunScope<'_>,
     plan: &Plan,
     record: &Record,
-    Change { changed, failed, served }: &Change<'_>,
+    ties: &DataTies,
+    change: &Change<'_>,
     group: &DataGroup,
     snapshot_at: DateTime<Utc>,
 ) -> Result<BTreeMap<ServiceKey, Ran>, Problem> {
@@ -266,33 +217,17 @@ fn ran(
         let key = container.key();
         let has_same_image =
             record.service(&key).is_some_and(|recorded| recorded.image_id == container.image_id.0);
-        let listens = || {
-            let seen = members.engine.inspect(&container.id)?;
-            seen.map_or(Ok(true), |seen| takes_calls(scope.cx.clients, &seen))
-        };
-        // A compose service may have several containers. The checks of `ran.get` keep a replica
-        // from overwriting an earlier finding that makes writes more likely.
-        let how = if !changed.contains(&key) {
+        let how = if !change.changed.contains(&key) {
             Ran::Unchanged
         } else if is_of_release(record, container) || ran.get(&key) == Some(&Ran::Old) {
-            // It was to change, but its old version has run, as after a reboot.
+            // It was to change, but the old version of a replica has run, as after a reboot.
             Ran::Old
-        } else if ran.get(&key) == Some(&Ran::Listening)
-            || served.if_called.contains(&key) && listens()?
-        {
-            // It has failed a check, but still takes calls and so may have served somebody.
-            Ran::Listening
-        } else if failed.contains(&key) {
-            Ran::Failed
+        } else if change.has_part(ties, &key) {
+            Ran::FailedChange
         } else if has_same_image {
             Ran::Unchanged
-        } else if ran.get(&key) == Some(&Ran::Server)
-            || members.engine.inspect(&container.id)?.is_none_or(|seen| may_listen(&seen))
-        {
-            // Its new version works, and may listen on a port. A `Worker` listens on none.
-            Ran::Server
         } else {
-            Ran::Worker
+            Ran::Updated
         };
         ran.insert(key, how);
     }

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::data_rollback::Change;
 use super::since_snapshot;
 use super::snapshot_need::{
     SnapshotPlan, data, due, names, new_images, scanner, uncopied, without_snapshot,
@@ -15,11 +16,10 @@ use super::snapshot_need::{
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::snapshots::data_scan::Origin;
-use crate::snapshots::traffic::may_listen;
 use renew_base::problem::Problem;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
-use renew_core::decide::snapshots::{DataGroup, Method, Role};
+use renew_core::decide::snapshots::{DataGroup, Method};
 
 /// Adds the stops for the snapshot to the plan of a preview, and returns notes for the user: what
 /// is copied, what is left out, and what a failure would mean. If no snapshot is needed now, the
@@ -140,12 +140,16 @@ fn describe(
             break;
         }
     }
+    notes.push(
+        "if the change fails, the data is restored only if the new version has served nobody"
+            .to_owned(),
+    );
     // A silence is a pair of an owner and a possible caller that must not have talked to it.
     if !silences.is_empty() {
         let owners: Keys = silences.iter().map(|(owner, _)| owner.clone()).collect();
         let others: BTreeSet<&str> = silences.iter().map(|(_, other)| other.as_str()).collect();
         notes.push(format!(
-            "if the change fails, the data goes back only if renew sees that these have not talked to {}: {}",
+            "it is restored only if renew also sees that these have not talked to {}: {}",
             names(&owners),
             Vec::from_iter(others).join(", ")
         ));
@@ -163,19 +167,12 @@ fn if_failing(
     failed: &Keys,
 ) -> Result<Result<Silences, Writer>, Problem> {
     // Predict how each member would have run. The `held` ones stay down during the change.
-    let mut ran = BTreeMap::new();
+    let (change, mut ran) = (Change { changed: &snapshot.changed, failed }, BTreeMap::new());
     for key in snapshot.group.members.difference(&snapshot.held) {
-        let how = if failed.contains(key) {
-            Ran::Failed
+        let how = if change.has_part(&snapshot.ties, key) {
+            Ran::FailedChange
         } else if snapshot.changed.contains(key) {
-            // Its new version works. It counts as a server that others may call, unless it is a
-            // one-shot job or its present container listens on no port.
-            let mut listens = !snapshot.ties.has_role(key, Role::Job);
-            if let Some(present) = plan.observation.containers_of(key).next() {
-                let seen = scope.cx.clients.engine()?.inspect(&present.id)?;
-                listens &= seen.is_none_or(|seen| may_listen(&seen));
-            }
-            if listens { Ran::Server } else { Ran::Worker }
+            Ran::Updated
         } else if plan.is_running(key) {
             Ran::Unchanged
         } else {

@@ -40,8 +40,8 @@ pub fn observe(
             .filter(|key| !members_that_ran.contains_key(key))
             .cloned()
             .collect();
-        // The writes of a failed version are what a restore is meant to undo, so skip its callers.
-        for (key, _) in members_that_ran.iter().filter(|(_, how)| **how != Ran::Failed) {
+        // The callers of the failed change are in the log of its activity.
+        for (key, _) in members_that_ran.iter().filter(|(_, how)| **how != Ran::FailedChange) {
             for container in plan.observation.containers_of(key) {
                 since.neighbours.entry(key.clone()).or_default().extend(host.around(container)?);
                 // Of several replicas, keep the finding that most suggests a caller.

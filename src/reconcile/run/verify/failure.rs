@@ -16,7 +16,7 @@ use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::skipped_rollback::{SkippedRollbacks, hindrance};
 use crate::run::snapshots::data_rollback;
-use crate::run::snapshots::data_rollback::{Change, DataRollback, Served};
+use crate::run::snapshots::data_rollback::{Change, DataRollback};
 use crate::run::ties::{self, Versions};
 use renew_base::maps::IntoMap;
 use renew_base::problem::{Blame, Cause, Problem};
@@ -79,8 +79,7 @@ pub fn find(
     // compose services tied to them.
     let mut blamed = &faulty & &changed;
     blamed.retain(|key| !scope.service.for_compose_service(&key.service).is_exempt_from_snapshots);
-    let served = served(scope, plan, applied, &failed)?;
-    let change = Change { changed: &changed, failed: &faulty, served: &served };
+    let change = Change { changed: &changed, failed: &faulty };
     let data =
         data_rollback::find(scope, plan, record, &change, &tied_to(&blamed, &facts.changed))?;
     let data = data.unwrap_or_default();
@@ -99,35 +98,6 @@ pub fn find(
         data_rollback: data,
     });
     Ok(Consequences { failure, skipped_rollbacks, open, data_stays })
-}
-
-/// Selects the `failed` compose services that have failed only a check, and so may have served
-/// users. A restore of their data would lose what those users wrote.
-fn served(
-    scope: RunScope<'_>,
-    plan: &Plan,
-    applied: &Applied,
-    failed: &BTreeMap<ServiceKey, Problem>,
-) -> Result<Served, Problem> {
-    const CHECKS: [Cause; 3] = [Cause::Unhealthy, Cause::NotListening, Cause::LocalUrl];
-    let by_check = failed.iter().filter(|(_, problem)| CHECKS.contains(&problem.cause));
-    let mut served = Served::default();
-    // Each of them has served users if anybody has called it.
-    served.if_called.extend(by_check.map(|(key, _)| key.clone()));
-    // One that only lacks a port has surely worked if it has passed a health check, listens on
-    // another expected port, or was good at first. A container that is gone is assumed to have.
-    for (key, _) in failed.iter().filter(|(_, problem)| problem.cause == Cause::NotListening) {
-        for container in plan.observation.containers_of(key) {
-            let seen = scope.cx.clients.engine()?.inspect(&container.id)?;
-            let works = seen.is_none_or(|seen| {
-                seen.is_healthy()
-                    || seen.has_passed_probe
-                    || applied.initial_state.ports_of(key).has_any(&seen)
-            });
-            served.surely.extend((works || applied.verified.contains(key)).then(|| key.clone()));
-        }
-    }
-    Ok(served)
 }
 
 /// Returns the compose services whose verdict is undecided, each with the reason. That includes a

@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use super::{Neighbourhood, folders_with_sockets};
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::{AddressPool, Container, ContainerId, Visit};
-use renew_core::decide::snapshots::writers::Outsider;
+use renew_core::decide::snapshots::writers::{Contact, Outsider, WriteSource};
 
 impl Neighbourhood<'_> {
     /// Returns the strongest sign of an outsider that may have called `container`, or `Never` if
@@ -54,6 +54,23 @@ impl Neighbourhood<'_> {
             }
         }
         Ok(Outsider::Unknown)
+    }
+
+    /// Describes the caller that has an `address`.
+    pub fn caller_at(&self, address: IpAddr) -> Result<WriteSource, Problem> {
+        let mut known = self.traffic.addresses.iter().filter(|(_, all)| all.contains(&address));
+        // An address that has passed from one container to another names neither.
+        if let (Some((id, _)), None) = (known.next(), known.next())
+            && let Some(container) = self.containers.get(id)
+        {
+            return Ok(WriteSource::Neighbour(container.name.clone(), Contact::Seen));
+        }
+        let networks = self.engine.networks()?;
+        let mut pools = networks.iter().flat_map(|network| &network.pools);
+        Ok(WriteSource::Outsider(match pools.any(|pool| pool.reserved.contains(&address)) {
+            true => Outsider::Gateway(address),
+            false => Outsider::Address(address),
+        }))
     }
 
     /// Finds a peer of a container that nothing in the networks of its `provider` accounts for.

@@ -6,7 +6,6 @@
 //! unhealthy nor crashing.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
 use std::{fs, io};
 
 use super::{
@@ -42,8 +41,12 @@ pub fn host_sockets(numbers: &BTreeSet<u16>) -> Vec<Socket> {
 /// The sockets in the network of a container. `None` if renew cannot see its first process, which has
 /// this `pid`.
 pub fn sockets(container: &str, pid: i32) -> Option<Vec<Socket>> {
+    sockets_for(container, pid, &[Protocol::Tcp, Protocol::Udp])
+}
+
+fn sockets_for(container: &str, pid: i32, protocols: &[Protocol]) -> Option<Vec<Socket>> {
     let mut open = Vec::new();
-    for protocol in [Protocol::Tcp, Protocol::Udp] {
+    for &protocol in protocols {
         let [ipv4, ipv6] = protocol.tables().map(|name| table_in_use(container, pid, name));
         open.extend(entries(&(ipv4? + &ipv6.unwrap_or_default()), protocol));
     }
@@ -76,6 +79,11 @@ pub fn listening(container: &str, pid: i32) -> Option<InnerPorts> {
     Some(sockets(container, pid)?.iter().map(Socket::port).collect())
 }
 
+/// Those of them that are UDP ports, which are quicker to read.
+pub fn listening_on_udp(container: &str, pid: i32) -> Option<InnerPorts> {
+    Some(sockets_for(container, pid, &[Protocol::Udp])?.iter().map(Socket::port).collect())
+}
+
 /// The numbers of those that are TCP ports.
 pub fn tcp_ports(container: &str, pid: i32) -> Option<BTreeSet<u16>> {
     let open = listening(container, pid)?.into_iter().filter(|(_, it)| *it == Protocol::Tcp);
@@ -85,16 +93,6 @@ pub fn tcp_ports(container: &str, pid: i32) -> Option<BTreeSet<u16>> {
 /// Returns true if a container is seen to listen on any TCP port.
 pub fn listens(container: &str, pid: i32) -> bool {
     tcp_ports(container, pid).is_some_and(|open| !open.is_empty())
-}
-
-/// Returns true if anything but the engine's name server listens on a loopback address of a container.
-pub fn listens_on_loopback(container: &str, pid: i32) -> bool {
-    const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
-    let tables = Protocol::Tcp.tables().map(|name| table(container, pid, name).unwrap_or_default());
-    let open = entries(&tables.concat(), Protocol::Tcp);
-    open.iter()
-        .filter_map(|it| it.port.address)
-        .any(|it| it.to_canonical().is_loopback() && it != NAME_SERVER)
 }
 
 /// Whether a container holds a socket.

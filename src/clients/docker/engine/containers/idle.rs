@@ -13,7 +13,7 @@ use renew_base::maps::IntoMap;
 use renew_base::sys::net::http::escape;
 
 /// Set on a container that only keeps its image from being pruned.
-const HOLDER: &str = "renew.holder";
+pub(in crate::docker::engine) const HOLDER: &str = "renew.holder";
 /// The start of compose's own labels.
 pub(super) const COMPOSE: &str = "com.docker.compose.";
 /// The label of compose's hash, and its value on a stand-in: no definition has that hash.
