@@ -1,5 +1,5 @@
-//! The secrets known to this process, per run and process-wide. A run does not hide the secrets of
-//! other runs, so its output does not depend on them. The log hides the secrets of all runs.
+//! The secrets known to this process, per run and process-wide. A run hides only what it has
+//! registered itself, so its output does not depend on other runs. The log hides the secrets of all runs.
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};

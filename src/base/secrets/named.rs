@@ -27,11 +27,18 @@ const SENTENCE_WORDS_MIN: usize = 3;
 const SENTENCE_BYTES_MAX: usize = 200;
 /// The shortest word that counts as generated.
 const GENERATED_CHARS_MIN: usize = 6;
+/// The clients of MySQL and MariaDB that take a password as `-pPASSWORD`.
+const MYSQL_CLIENTS: &str = "mysql mysqladmin mysqlbinlog mysqlcheck mysqldump mysqlimport mysqlpump \
+    mysqlsh mysqlshow mysql_upgrade mariabackup mariadb mariadb-admin mariadb-backup mariadb-binlog \
+    mariadb-check mariadb-dump mariadb-import mariadb-show mariadb-upgrade";
+/// The clients of Redis and its forks, which take one as `-a PASSWORD`.
+const REDIS_CLIENTS: &str = "redis-cli redis-benchmark valkey-cli valkey-benchmark keydb-cli";
 
 /// Returns the byte ranges of all that follows the name of a secret, of private keys, and of passwords in logins.
 pub(super) fn places(text: &str) -> Vec<Range<usize>> {
     let mut places = private_keys(text);
     places.extend(logins(text));
+    places.extend(client_passwords(text));
     let mut at = 0;
     while let Some(start) = text[at..].find(is_of_name).map(|found| at + found) {
         at = text[start..].find(|c| !is_of_name(c)).map_or(text.len(), |end| start + end);
@@ -307,8 +314,74 @@ fn logins(text: &str) -> Vec<Range<usize>> {
     places
 }
 
+/// The passwords in `mysql -psesame` and `redis-cli -a sesame`, also in a list of arguments as JSON has it.
+fn client_passwords(text: &str) -> Vec<Range<usize>> {
+    let (mut places, mut read_to) = (Vec::new(), 0);
+    for program in text.split(|c| !is_of_name(c)).filter(|word| !word.is_empty()) {
+        let is_in = |clients: &str| clients.split(' ').any(|client| client == program);
+        let start = range_of(program, text).end;
+        if !program.starts_with(['m', 'r', 'v', 'k']) || start <= read_to {
+            continue;
+        }
+        if is_in(MYSQL_CLIENTS) || is_in(REDIS_CLIENTS) {
+            let arguments = arguments(&text[start..]);
+            read_to = start + arguments.len();
+            // The word may only name a container, as in `docker exec mariadb redis-cli -a sesame`.
+            let command = &text[start - program.len()..read_to];
+            places.extend(passwords_of(command).into_iter().map(|it| range_of(it, text)));
+        }
+    }
+    places
+}
+
+/// The text after the name of a program, up to the end of its command.
+fn arguments(text: &str) -> &str {
+    let mut n_quotes = 0_usize;
+    for (at, c) in text.char_indices() {
+        // A quote right after the name closes it, as in `["mysql", …]`.
+        n_quotes += usize::from("\"'".contains(c) && !matches!(&text[..at], "" | "\\"));
+        let is_operator = ["&& ", "|| ", "| ", "; "].iter().any(|it| text[at..].starts_with(it));
+        if c == '\n' && !text[..at].ends_with('\\') || is_operator && n_quotes.is_multiple_of(2) {
+            return &text[..at];
+        }
+    }
+    text
+}
+
+/// The passwords in one command.
+fn passwords_of(command: &str) -> Vec<&str> {
+    let has_any = |clients: &str| {
+        command.split(|c| !is_of_name(c)).any(|word| clients.split(' ').any(|it| it == word))
+    };
+    let (is_mysql, is_redis) = (has_any(MYSQL_CLIENTS), has_any(REDIS_CLIENTS));
+    let (mut passwords, mut read_to) = (Vec::new(), 0);
+    for (at, _) in command.match_indices('-') {
+        let (before, option) = command.split_at(at);
+        let quote = before.chars().next_back().filter(|c| "\"'".contains(*c));
+        if at < read_to || quote.is_none() && !before.ends_with(char::is_whitespace) {
+            continue;
+        }
+        let password = if let Some(rest) = option.strip_prefix("-p").filter(|_| is_mysql) {
+            match quote {
+                Some(quote) => Some(up_to(rest, |c| c == quote)),
+                None => word_at(rest),
+            }
+        } else if let Some(rest) = option.strip_prefix("-a").filter(|_| is_redis) {
+            let rest = rest.trim_start_matches(['\\', '"', '\'']);
+            rest.strip_prefix([',', ' ', '\t']).map(without_blanks).and_then(word_at)
+        } else {
+            None
+        };
+        if let Some(password) = password.filter(|it| !it.is_empty()) {
+            read_to = range_of(password, command).end;
+            passwords.push(password);
+        }
+    }
+    passwords
+}
+
 /// The place of a `part` in the `text` from which it was cut.
-fn range_of(part: &str, text: &str) -> Range<usize> {
+pub(super) fn range_of(part: &str, text: &str) -> Range<usize> {
     let start = part.as_ptr().addr() - text.as_ptr().addr();
     start..start + part.len()
 }

@@ -1,15 +1,18 @@
 //! Search and masking of values in a text, however they are quoted: literally, with the escapes of
-//! Go, JSON and shells, percent-encoded (RFC 3986), or in base64.
+//! Go, JSON and shells, percent-encoded (RFC 3986), escaped for HTML, or in base64.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
+
+use super::entities;
 
 /// The replacement for hidden text.
 const HIDDEN: &str = "***";
 /// The most decodings of one text. It bounds nested quoting.
-const READINGS_MAX: usize = 8;
+const READINGS_MAX: usize = 12;
 /// A longer text gets fewer decodings, since each is a copy.
 const SHORT_BYTES_MAX: usize = 64 << 10;
-const READINGS_OF_LONG_MAX: usize = 3;
+const READINGS_OF_LONG_MAX: usize = 4;
 /// A shorter fragment reveals nothing about its value.
 const PIECE_CHARS_MIN: usize = 4;
 /// A shorter value is found only where it stands alone.
@@ -44,19 +47,47 @@ pub(super) fn texts(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns the ranges of the values in any encoding, and of their fragments that are not ordinary.
+/// Returns the ranges of the `values` in any encoding, and of the fragments of `splittable` ones that are not
+/// ordinary.
 pub(super) fn places(
     text: &str,
     values: &[&str],
+    splittable: &[&str],
     is_ordinary: &dyn Fn(&str) -> bool,
 ) -> Vec<Range<usize>> {
-    let mut places = Vec::new();
+    let (mut places, index) = (Vec::new(), Index::of(values));
     for reading in readings(text) {
-        values.iter().for_each(|value| reading.find(value, &mut places));
-        reading.find_pieces(values, is_ordinary, &mut places);
+        reading.find(&index, &mut places);
+        reading.find_pieces(splittable, is_ordinary, &mut places);
     }
-    find_base64(text, values, &mut places);
+    find_base64(text, &index, &mut places);
     places
+}
+
+/// Values by their first two bytes, so that one pass over a text finds them all.
+struct Index<'v>(BTreeMap<u16, Vec<&'v str>>);
+
+impl<'v> Index<'v> {
+    fn of(values: &[&'v str]) -> Index<'v> {
+        let mut index = BTreeMap::<_, Vec<_>>::new();
+        for value in values {
+            if let Some(start) = value.as_bytes().first_chunk() {
+                index.entry(u16::from_be_bytes(*start)).or_default().push(*value);
+            }
+        }
+        Index(index)
+    }
+
+    /// Lists the values that occur in the bytes, each with its offset.
+    fn matches(&self, bytes: &[u8]) -> Vec<(usize, &'v str)> {
+        let mut matches = Vec::new();
+        for (at, start) in bytes.array_windows().enumerate() {
+            let Some(candidates) = self.0.get(&u16::from_be_bytes(*start)) else { continue };
+            let found = candidates.iter().filter(|value| bytes[at..].starts_with(value.as_bytes()));
+            matches.extend(found.map(|value| (at, *value)));
+        }
+        matches
+    }
 }
 
 /// Replaces the ranges by `***`. Ranges that touch or overlap are replaced together.
@@ -80,7 +111,11 @@ fn readings(text: &str) -> Vec<Reading> {
     let most = if text.len() > SHORT_BYTES_MAX { READINGS_OF_LONG_MAX } else { READINGS_MAX };
     let mut at = 0;
     while at < all.len() && all.len() < most {
-        let more = [all[at].decoded(b"\\$", escape), all[at].decoded(b"%+", percent)];
+        let more = [
+            all[at].decoded(b"\\$", escape),
+            all[at].decoded(b"%+", percent),
+            all[at].decoded(b"&", entity),
+        ];
         for next in more.into_iter().flatten() {
             if !all.contains(&next) {
                 all.push(next);
@@ -126,12 +161,10 @@ impl Reading {
         self.offsets[bytes.start]..next.copied().unwrap_or(last)
     }
 
-    fn find(&self, value: &str, places: &mut Vec<Range<usize>>) {
-        let alone = must_stand_alone(value);
-        let parts = self.bytes.windows(value.len()).enumerate();
-        for (start, _) in parts.filter(|(_, part)| *part == value.as_bytes()) {
+    fn find(&self, index: &Index<'_>, places: &mut Vec<Range<usize>>) {
+        for (start, value) in index.matches(&self.bytes) {
             let end = start + value.len();
-            if !alone || self.stands_alone(start..end) {
+            if !must_stand_alone(value) || self.stands_alone(start..end) {
                 places.push(self.place(start..end));
             }
         }
@@ -188,12 +221,7 @@ fn must_stand_alone(value: &str) -> bool {
 
 /// Finds words that contain a value in either base64 alphabet (RFC 4648), such as `Basic` and
 /// `X-Registry-Auth` headers. The encoded part may begin at any offset of a word.
-fn find_base64(text: &str, values: &[&str], places: &mut Vec<Range<usize>>) {
-    let values: Vec<&[u8]> = values
-        .iter()
-        .map(|value| value.as_bytes())
-        .filter(|value| value.len() >= CHARS_MIN)
-        .collect();
+fn find_base64(text: &str, index: &Index<'_>, places: &mut Vec<Range<usize>>) {
     let mut next = 0;
     for word in text.as_bytes().split(|byte| !is_base64(*byte)) {
         let start = next;
@@ -202,7 +230,7 @@ fn find_base64(text: &str, values: &[&str], places: &mut Vec<Range<usize>>) {
         let is_mixed = word.iter().any(|byte| !byte.is_ascii_lowercase());
         if word.len() >= BASE64_CHARS_MIN
             && is_mixed
-            && (0..4).any(|skipped| contains_any(&from_base64(&word[skipped..]), &values))
+            && (0..4).any(|skipped| contains_any(&from_base64(&word[skipped..]), index))
         {
             let padding =
                 text[start + word.len()..].bytes().take_while(|byte| *byte == b'=').count();
@@ -211,8 +239,8 @@ fn find_base64(text: &str, values: &[&str], places: &mut Vec<Range<usize>>) {
     }
 }
 
-fn contains_any(bytes: &[u8], values: &[&[u8]]) -> bool {
-    values.iter().any(|value| bytes.windows(value.len()).any(|part| part == *value))
+fn contains_any(bytes: &[u8], index: &Index<'_>) -> bool {
+    index.matches(bytes).iter().any(|(_, value)| value.len() >= CHARS_MIN)
 }
 
 fn is_base64(byte: u8) -> bool {
@@ -277,6 +305,11 @@ fn percent(text: &[u8]) -> Option<(Meaning, usize)> {
         b'+' => Some((Meaning::Byte(b' '), 1)),
         _ => Some((Meaning::Byte(u8::try_from(number(text, 1..3, 16)?).ok()?), 3)),
     }
+}
+
+/// Decodes `&amp;` and the like.
+fn entity(text: &[u8]) -> Option<(Meaning, usize)> {
+    entities::decode(text).map(|(character, length)| (Meaning::Char(character), length))
 }
 
 fn number(text: &[u8], digits: Range<usize>, radix: u32) -> Option<u32> {

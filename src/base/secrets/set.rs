@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
+use super::credentials::credentials_in;
 use super::reading::{self, cover};
 use super::{address, named, setting};
 
@@ -12,6 +13,8 @@ use super::{address, named, setting};
 const CHARS_MIN: usize = 2;
 /// Shorter lines of a multi-line value, such as brackets, are not hidden on their own.
 const LINE_CHARS_MIN: usize = 4;
+/// A shorter password of another stack would be found in ordinary output all the time.
+const CREDENTIAL_CHARS_MIN: usize = 4;
 
 /// A set of values to hide. It has no `Debug`, which would print them.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -25,6 +28,9 @@ pub struct Secrets {
     locations: BTreeSet<String>,
     /// Paths and names that advice has to show whole, whatever they have in them.
     places: BTreeSet<String>,
+    /// Passwords, tokens and keys of any stack. They are hidden only in the output of programs, and only
+    /// whole.
+    credentials: BTreeSet<String>,
 }
 
 impl Secrets {
@@ -61,6 +67,31 @@ impl Secrets {
             let is_location = setting::is_location(name, value.trim());
             self.locations.extend(is_location.then(|| value.trim().to_owned()));
         }
+    }
+
+    /// Adds the passwords, tokens and keys in a value, for the output of programs.
+    pub fn add_credentials_in(&mut self, name: &str, value: &str) {
+        for place in credentials_in(name, value) {
+            self.add_credential(&value[place]);
+        }
+    }
+
+    /// Adds a password, token, key or `user:password`, for the output of programs.
+    pub fn add_credential(&mut self, credential: &str) {
+        let mut forms = Secrets::default();
+        forms.add(credential);
+        forms.values.retain(|form| form.chars().count() >= CREDENTIAL_CHARS_MIN);
+        self.credentials.extend(forms.values);
+        if let Some((_, password)) = credential.split_once(':')
+            && !password.contains([':', '\n'])
+        {
+            self.add_credential(password);
+        }
+    }
+
+    /// Takes back a credential that turns out to be a public name.
+    pub fn remove_credential(&mut self, name: &str) {
+        self.credentials.remove(name);
     }
 
     /// Keeps a path of the host visible, and so the folders above it, or the name of a network or volume.
@@ -104,6 +135,7 @@ impl Secrets {
         self.certain.extend(others.certain);
         self.locations.extend(others.locations);
         self.places.extend(others.places);
+        self.credentials.extend(others.credentials);
     }
 
     /// Hides the values of this set, and credentials in URLs.
@@ -119,7 +151,8 @@ impl Secrets {
     /// Hides every fragment of a value in an error message, even an ordinary word, unless the
     /// fragment occurs in `public`.
     pub fn hide_all_pieces(&self, complaint: &str, public: &str) -> String {
-        let places = reading::places(complaint, &to_hide(&[self]), &|piece| public.contains(piece));
+        let values = to_hide(&[self]);
+        let places = reading::places(complaint, &values, &values, &|piece| public.contains(piece));
         let places = outside_spared(&[self], complaint, places);
         cover(complaint, places.into_iter().chain(address::places(complaint)).collect())
     }
@@ -137,21 +170,25 @@ fn is_name(sets: &[&Secrets], word: &str) -> bool {
 
 /// Hides the values of all sets, and credentials in URLs.
 pub(super) fn hide_by(sets: &[&Secrets], text: &str) -> String {
-    cover(text, places_by(sets, text))
+    cover(text, places_by(sets, &[], text))
 }
 
-/// Also hides what follows the name of a secret. Both are searched in the same text, since a password may be
-/// `password`.
+/// Also hides the credentials of all stacks, and what follows the name of a secret. All are searched in the
+/// same text, since a password may be `password`.
 pub(super) fn hide_in_output_by(sets: &[&Secrets], output: &str) -> String {
-    cover(output, [places_by(sets, output), named::places(output)].concat())
+    let credentials = sets.iter().flat_map(|set| &set.credentials).map(String::as_str);
+    let credentials = Vec::from_iter(credentials.filter(|value| !is_name(sets, value)));
+    cover(output, [places_by(sets, &credentials, output), named::places(output)].concat())
 }
 
-fn places_by(sets: &[&Secrets], text: &str) -> Vec<Range<usize>> {
+fn places_by(sets: &[&Secrets], credentials: &[&str], text: &str) -> Vec<Range<usize>> {
     let mut places = address::places(text);
     let values = to_hide(sets);
-    if !values.is_empty() {
+    let all = [values.as_slice(), credentials].concat();
+    if !all.is_empty() {
         let is_ordinary = |piece: &str| setting::is_ordinary(piece, |word| is_name(sets, word));
-        places.extend(outside_spared(sets, text, reading::places(text, &values, &is_ordinary)));
+        let found = reading::places(text, &all, &values, &is_ordinary);
+        places.extend(outside_spared(sets, text, found));
     }
     places
 }
@@ -174,10 +211,13 @@ fn outside_spared(
     text: &str,
     mut found: Vec<Range<usize>>,
 ) -> Vec<Range<usize>> {
-    found.retain(|range| {
-        let places = sets.iter().flat_map(|set| &set.places);
-        let mut spared = places.flat_map(|place| text.match_indices(place.as_str()));
-        !spared.any(|(at, place)| at <= range.start && range.end <= at + place.len())
-    });
+    if found.is_empty() {
+        return found;
+    }
+    let mut spared = Vec::new();
+    for place in sets.iter().flat_map(|set| &set.places) {
+        spared.extend(text.match_indices(place.as_str()).map(|(at, _)| at..at + place.len()));
+    }
+    found.retain(|range| !spared.iter().any(|it| it.start <= range.start && range.end <= it.end));
     found
 }

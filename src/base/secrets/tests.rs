@@ -34,6 +34,35 @@ fn a_value_is_found_in_whatever_form_it_is_quoted() {
 }
 
 #[test]
+fn a_value_is_found_when_it_is_escaped_for_html() {
+    for escaped in [
+        "p@ss w0rd&amp;&lt;x&gt;&quot;&apos;ü",
+        "p&#64;ss w0rd&#38;&#x3c;x&#X3E;&#34;&#039;&uuml;",
+        "p@ss w0rd&amp;amp;&amp;lt;x&amp;gt;&amp;quot;&amp;#39;ü",
+        r"p@ss w0rd\u0026amp;\u0026lt;x\u0026gt;\u0026quot;\u0026#39;ü",
+    ] {
+        let hidden = of(&["p@ss w0rd&<x>\"'ü"]).hide(&format!("a&amp;b &x; {escaped} &"));
+        assert_eq!(hidden, "a&amp;b &x; *** &", "{escaped}");
+    }
+}
+
+#[test]
+fn a_credential_of_any_stack_is_hidden_whole_and_only_in_output() {
+    let mut secrets = Secrets::default();
+    for (name, value) in [
+        ("STRIPE", "sk_live_4e1f-9a7b"),
+        ("URL", "postgres://shop:a<b>c@db/shop_prod"),
+        ("DB_NAME", "shop_prod"),
+        ("PIN", "200"),
+    ] {
+        secrets.add_credentials_in(name, value);
+    }
+    let output = "GET /pay/sk_live_4e1f-9a7b/a&lt;b&gt;c 200 shop shop_prod 9a7b";
+    assert_eq!(secrets.hide_in_output(output), "GET /pay/***/*** 200 shop shop_prod 9a7b");
+    assert_eq!(secrets.hide(output), output);
+}
+
+#[test]
 fn a_value_counts_as_compose_reads_it() {
     for (written, text) in [
         (r"back\\slash-1", r"invalid back\slash-1"),
@@ -151,6 +180,13 @@ fn in_output_what_follows_the_name_of_a_secret_is_hidden() {
         ("<password>sesame</password>", "<password>***</password>"),
         ("app --password sesame --token='a b' -v", "app --password *** --token='***' -v"),
         (r#"["--requirepass", "sesame", "-v"]"#, r#"["--requirepass", "***", "-v"]"#),
+        ("+ mysql -u root -psesame shop", "+ mysql -u root -p*** shop"),
+        ("/usr/bin/mariadb-dump -p'a b; c' -P3306", "/usr/bin/mariadb-dump -p'***' -P3306"),
+        ("mysql -e 'select 1; ' \\\n -psesame", "mysql -e 'select 1; ' \\\n -p***"),
+        (r#"["mysqldump","-pa b","shop"]"#, r#"["mysqldump","-p***","shop"]"#),
+        ("redis-cli -h db -p 6379 -a sesame ping", "redis-cli -h db -p 6379 -a *** ping"),
+        ("['valkey-cli', '-a', 'a b', 'ping']", "['valkey-cli', '-a', '***', 'ping']"),
+        ("mysql -pone && redis-cli -a two", "mysql -p*** && redis-cli -a ***"),
         ("Authorization: Basic dTpw", "Authorization: ***"),
         ("sent Bearer eyJhbGc1OiJI.e30 twice", "sent Bearer *** twice"),
         ("Initial password for admin is sesame", "Initial password for admin is ***"),
@@ -207,6 +243,8 @@ fn in_output_a_sentence_about_a_secret_stays_readable() {
         "dial tcp auth:8080: refused at token.go:12 in Auth::Login",
         "docker login --password-stdin --username ada",
         "GET http://db:8080/users/ada@example.org",
+        "mysql -u root -p shop --port=3306 -P3306 && mkdir -pv /dump",
+        "redis-cli -p 6379 ping; ls -a /data\nmysql\ncp -pr a b",
         "ünï password wörter ✓",
     ] {
         assert_eq!(of(&[]).hide_in_output(output), output);
