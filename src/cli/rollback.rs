@@ -43,6 +43,9 @@ mounts and mounted files. renew keeps that release running, whatever is pushed,
 until `renew follow NAME`. Data is not touched without `--with-data`. A service
 that has gone back already needs one of the two options.
 
+A password, token or key that was rotated since keeps today's value, unless
+that rotation is all there is to undo. Restored data gets its own secrets.
+
 Nothing changes unless that release can be created. If it then fails, the
 version that ran before the command runs again. During a change, this command
 ends the wait for its verdict and returns to the release before that change.

@@ -26,7 +26,7 @@ use renew_core::config::Service;
 use renew_core::decide::answers::Phase;
 use renew_core::decide::plan::{Action, Observed};
 use renew_stacks::source::target::short;
-use renew_stacks::stack::Stacks;
+use renew_stacks::stack::{Stacks, credentials};
 
 /// Number of last lines that are reported when a script fails.
 const LINES_MAX: usize = 5;
@@ -141,6 +141,7 @@ impl<'a> Scripts<'a> {
         let program = self.export(setting, path)?;
         // The script may print secrets from the files beside it.
         stacks.keep_secret(self.cx.git.top(), self.cx.resolver.export()?.root());
+        secrets::know(credentials::of_host(self.cx.config));
         log::info!("{}: running {setting} {}", self.service.name.as_str(), path.display());
         self.cx.clients.show(Doing::new(Phase::Running, setting));
         let mut job = Job::new(&program, self.service.timeouts.script);

@@ -7,6 +7,7 @@
 
 pub mod builds;
 pub mod containment;
+pub mod credentials;
 pub mod desired;
 pub mod dry_run;
 pub mod encrypted_env;

@@ -6,6 +6,7 @@ use crate::status::page::{Button, Weight};
 use crate::status::time::minute;
 use crate::status::{KeptRelease, ServiceStatus};
 use renew_base::text::sanitize::short_id;
+use renew_core::state::releases::destination::Past;
 use renew_core::state::{AsShown, OrderStage, Release, StateDir, releases};
 use renew_reconcile::{find_release, find_release_for_data};
 
@@ -183,6 +184,7 @@ impl Offers<'_> {
         let usual = find_release(state, name, record, None).ok().map(|it| it.id);
         let usual_with_data = find_release_for_data(state, name, record, None).ok().map(|it| it.id);
         let kept = KeptRelease::list(state, name, record, history);
+        let past = Past::load(state, name, record);
         let mut all = releases::load(state, name);
         all.retain(|release| release.id < record.release);
         all.push(Release::of(record));
@@ -206,15 +208,18 @@ impl Offers<'_> {
             if *id < record.release || usual == Some(*id) {
                 let (order, label) =
                     (ServiceOrder::Rollback(Some(*id)), format!("Roll back to release {id}"));
-                let effect = effect.iter().map(String::as_str).chain(["No data goes back."]);
+                let values = past.destination(release, &[]).describe();
+                let effect = effect.iter().chain(&values).map(String::as_str);
+                let effect = effect.chain(["No data goes back."]);
                 self.add(ServiceCommand::Order(order), &label, effect, Weight::Grave).commands =
                     commands(usual == Some(*id), "");
             }
-            let snapshot =
-                record.data.going_back(record, release).into_iter().find(|it| !it.is_gone());
+            let copies = record.data.going_back(record, release);
+            let snapshot = copies.iter().find(|it| !it.is_gone());
             if let Some(copy) =
                 snapshot.filter(|_| *id < record.release || usual_with_data == Some(*id))
             {
+                effect.extend(past.destination(release, &copies).describe());
                 effect.push(format!(
                     "Its data goes back to {}. What was written since is set aside, and only a command on the host brings it back.",
                     minute(copy.taken)

@@ -350,8 +350,10 @@ mod secrets {
     pub mod env_file;
     pub mod files;
     mod managers;
+    mod other_stacks;
     pub mod redaction;
     pub mod redaction_errors;
+    mod rotation;
     pub mod sealed;
     pub mod unset_variables;
 }
@@ -446,7 +448,7 @@ mod web {
     mod histories;
     mod on_a_phone;
     mod output;
-    mod pages;
+    pub mod pages;
 }
 
 use fixtures::{SLOW, THREE, slow_running, three_pushed, three_running};

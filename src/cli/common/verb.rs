@@ -19,6 +19,8 @@ use renew_clients::connections::Clients;
 use renew_core::config::{Config, ConfigFile, Service};
 use renew_core::decide::plan::Step;
 use renew_core::state::history::StoredProblem;
+use renew_core::state::releases::destination::Destination;
+use renew_core::state::{OrderStage, StateDir};
 use renew_reconcile::{PassRequest, Report, Restart};
 use renew_stacks::source::target::short;
 
@@ -93,7 +95,7 @@ pub fn record_and_sync(
         Err(problems) => return Ok(sync::refuse(problems, &args)),
         Ok(_) if args.json => {}
         Ok(effect) => {
-            code = output::print_text(&text(&[format!("{name}: {effect}")]), Vec::new());
+            code = output::print_text(&text(&effect), Vec::new());
             if direction == Direction::Forward
                 && let Some(plan) = sync::preview(file, &args, &signals)
             {
@@ -104,14 +106,22 @@ pub fn record_and_sync(
     Ok(sync::run(file, &args, &signals).max(code))
 }
 
+/// Stores a decision, and returns the lines that confirm it.
 fn check_and_record(
     usable: &UsableConfig,
     name: &str,
     record: impl FnOnce(&Config, &str) -> Result<String, Problem>,
-) -> Result<String, Problem> {
+) -> Result<Vec<String>, Problem> {
     load::service(&usable.config, name)?;
     usable.state()?;
-    record(&usable.config, name)
+    let mut lines = vec![format!("{name}: {}", record(&usable.config, name)?)];
+    let state = StateDir::at(&usable.config.state_dir);
+    // A rollback that has begun was confirmed before.
+    let ordered = state.record(name).ok().filter(|it| it.order_stage() == Some(&OrderStage::Open));
+    if let Some(destination) = ordered.and_then(|it| Destination::of_order(&state, name, &it)) {
+        lines.extend(destination.describe().iter().map(|sentence| format!("  {sentence}")));
+    }
+    Ok(lines)
 }
 
 /// Announces the changes of a plan. The sync that follows reports its problems.

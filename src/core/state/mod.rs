@@ -44,6 +44,7 @@ pub use record::projects::keep_networks;
 pub use record::projects::{Listened, ProjectRecord, Projects, ServiceRecord, Unlike};
 pub use record::quarantine::{Forward, Hold, Probation, Quarantine, Quarantines};
 pub use releases::Release;
+pub use releases::values::SecretValues;
 pub use repository::local_work::SavedWorkEntry;
 pub use snapshots::{CopyStage, DataCopy, DataRecord};
 pub use storage::dir::{STACKS_MAX, StateDir};

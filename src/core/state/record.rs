@@ -489,6 +489,7 @@ mod tests {
             include_str!("../../../tests/golden/service-record-v1-partial.json"),
             include_str!("../../../tests/golden/service-record-v1-live.json"),
             include_str!("../../../tests/golden/service-record-v1-activity.json"),
+            include_str!("../../../tests/golden/service-record-v1-data-secrets.json"),
             include_str!("../../../tests/golden/service-record-v1-waiting.json"),
         ] {
             let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();

@@ -1,8 +1,11 @@
 //! The earlier releases of a service, to which a rollback can return. They are stored beside the
 //! record, so that a settled run does not read them.
 
+pub mod destination;
+mod rotations;
 mod set_back;
 mod snapshot_choice;
+pub mod values;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,6 +23,7 @@ use super::storage::locks::ServiceLock;
 use crate::decide::plan::ServiceKey;
 use crate::decide::settings::Block;
 use renew_base::problem::Problem;
+use rotations::Rotation;
 
 /// An earlier release, as its record described it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -69,6 +73,9 @@ impl Release {
 pub struct File {
     format: u32,
     releases: Vec<Release>,
+    /// The rotations since the oldest of them. The releases around one may not be kept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    rotations: Vec<Rotation>,
 }
 
 impl StateFile for File {
@@ -83,8 +90,17 @@ impl StateFile for File {
 
 /// Loads the earlier releases of a service, newest last; empty if the file is unreadable or too new.
 pub fn load(state: &StateDir, service: &str) -> Vec<Release> {
+    load_file(state, service).releases
+}
+
+fn load_file(state: &StateDir, service: &str) -> File {
     let file = File::load_or_default(&state.file_of("releases", service));
-    if file.format <= File::FORMAT { file.releases } else { Vec::new() }
+    if file.format <= File::FORMAT { file } else { File::default() }
+}
+
+/// The numbers and the projects of releases.
+fn in_sequence<'r>(releases: impl Iterator<Item = &'r Release>) -> Vec<(u64, &'r Projects)> {
+    releases.map(|release| (release.id, &release.projects)).collect()
 }
 
 /// Adds the current release before it is replaced, and keeps as many as [`trim`].
@@ -97,10 +113,12 @@ pub fn add(
     record: &Record,
     n_kept: usize,
 ) -> Result<(), Problem> {
-    let mut releases = load(state, lock.service());
-    releases.retain(|known| known.id != record.release);
-    releases.push(Release::of(record));
-    save(state, lock, releases, n_kept)
+    let (mut stored, current) = (load_file(state, lock.service()), Release::of(record));
+    let sequence = in_sequence(stored.releases.iter().chain([&current]));
+    stored.rotations = rotations::along(stored.rotations, &sequence);
+    stored.releases.retain(|known| known.id != current.id);
+    stored.releases.push(current);
+    save(state, lock, stored, n_kept)
 }
 
 /// Forgets all but the `n_kept` newest earlier releases, those that have a snapshot, and those with the
@@ -109,11 +127,11 @@ pub fn add(
 /// # Errors
 /// Fails if the file cannot be replaced.
 pub fn trim(state: &StateDir, lock: &ServiceLock, n_kept: usize) -> Result<(), Problem> {
-    let releases = load(state, lock.service());
-    if releases.len() <= n_kept {
+    let stored = load_file(state, lock.service());
+    if stored.releases.len() <= n_kept {
         return Ok(());
     }
-    save(state, lock, releases, n_kept)
+    save(state, lock, stored, n_kept)
 }
 
 /// Lets an image stand for one of the same sources that is gone.
@@ -123,17 +141,17 @@ pub fn replace_image(
     old: &str,
     new: &str,
 ) -> Result<(), Problem> {
-    let mut releases = load(state, lock.service());
-    releases
-        .iter_mut()
-        .for_each(|it| super::record::projects::replace_image(&mut it.projects, old, new));
-    save(state, lock, releases, usize::MAX)
+    let mut stored = load_file(state, lock.service());
+    for release in &mut stored.releases {
+        super::record::projects::replace_image(&mut release.projects, old, new);
+    }
+    save(state, lock, stored, usize::MAX)
 }
 
 fn save(
     state: &StateDir,
     lock: &ServiceLock,
-    mut releases: Vec<Release>,
+    File { mut releases, mut rotations, .. }: File,
     n_kept: usize,
 ) -> Result<(), Problem> {
     let excess = releases.len().saturating_sub(n_kept);
@@ -144,9 +162,10 @@ fn save(
     let previous = with_previous_versions(&releases, &record);
     let is_needed = |id| record.data.has_snapshot(id) || previous.contains(&id);
     releases.extract_if(..excess, |release| !is_needed(release.id)).for_each(drop);
+    rotations.retain(|rotation| releases.iter().any(|release| release.id < rotation.release));
     let path = state.file_of("releases", lock.service());
-    let text =
-        serde_json::to_vec_pretty(&File { format: File::FORMAT, releases }).unwrap_or_default();
+    let stored = File { format: File::FORMAT, releases, rotations };
+    let text = serde_json::to_vec_pretty(&stored).unwrap_or_default();
     if matches!(file::read(&path), Ok(Some(before)) if before == text) {
         return Ok(());
     }
@@ -177,5 +196,13 @@ mod tests {
         assert!(release.id == 3 && release.at.is_some() && !release.commit.is_empty());
         let services = release.projects.values().flat_map(|project| project.services.values());
         assert!(services.map(|service| &service.image_id).any(|id| !id.is_empty()));
+    }
+
+    #[test]
+    fn rotations_are_part_of_the_first_format() {
+        let golden = include_str!("../../../tests/golden/releases-v1-rotations.json");
+        let file: File = serde_json::from_str(golden).unwrap();
+        let expected: serde_json::Value = serde_json::from_str(golden).unwrap();
+        assert_eq!(serde_json::to_value(file).unwrap(), expected);
     }
 }

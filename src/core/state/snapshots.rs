@@ -11,6 +11,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 
 use super::ServiceRecord;
+use super::releases::values::SecretValues;
 use super::storage::file::is_zero;
 use crate::decide::plan::ServiceKey;
 use crate::decide::served::ActivityLog;
@@ -97,6 +98,10 @@ pub struct DataCopy {
     /// The owners and clients that last used its content. Empty for a copy of an earlier renew.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub writers: Writers,
+    /// The secrets with which its content was last used. Empty for a copy of an earlier renew, and for data
+    /// that an automatic rollback has set aside.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub secrets: SecretValues,
     /// True if it has outlasted `keep_releases`, and gives way when the disk gets full.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub is_spare: bool,

@@ -17,7 +17,7 @@ use crate::observe::images::local_image::local_id;
 use crate::report::PROGRESS_LOG;
 use renew_base::problem::foreign::build::{last_container, last_lines};
 use renew_base::problem::{Cause, Problem};
-use renew_base::secrets::hide_in_output;
+use renew_base::secrets::{self, hide_in_output};
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::lock::Lock;
 use renew_base::sys::disk::temp::{TempDir, sweep_dead};
@@ -34,6 +34,7 @@ use renew_core::decide::answers::Phase;
 use renew_core::state::runs::running_build::BuildNotice;
 use renew_stacks::resolve::Resolver;
 use renew_stacks::stack::builds::Source;
+use renew_stacks::stack::credentials;
 
 /// The time that the build of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,6 +85,7 @@ impl Build {
     ) -> Result<Build, Problem> {
         let (name, temp, clock) = (&source.key.service, cx.state.temp(), cx.clients.clock);
         check_floor(cx, name)?;
+        secrets::know(credentials::of_host(cx.config));
         log::info!("{}: building {name}", service.name);
         let (began, began_at) = (clock.monotonic(), clock.now());
         let folder = TempDir::create_in(&temp).map_err(|cause| unwritable(&temp, &cause))?;

@@ -12,6 +12,7 @@ use renew_clients::docker::engine::{ContainerId, LiveLog, log_tail};
 use renew_core::config::{Config, Service};
 use renew_core::state::jobs::{Job, JobRun, Jobs};
 use renew_core::state::{Record, StateDir};
+use renew_stacks::stack::credentials;
 
 /// The time between two looks at the output.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,6 +42,7 @@ pub fn run_now(
         Start::Running(id, log) => (id, log),
     };
     started();
+    secrets::know(credentials::of_host(config));
     let (clock, mut text) = (clients.clock, Vec::new());
     let mut show_output = |is_last: bool| {
         let has_ended = log.poll(&mut text);

@@ -18,6 +18,7 @@ use renew_core::events;
 use renew_core::state::history::{ContainerEvidence, LINES_MAX};
 use renew_core::state::jobs::{Job, JobRun, Jobs, container_name};
 use renew_core::state::{JobsLock, Record, StateDir};
+use renew_stacks::stack::credentials;
 use renew_stacks::stack::secrets::{of_cache, of_released};
 
 pub struct Tending<'a> {
@@ -238,6 +239,7 @@ impl<'a> Tending<'a> {
     /// The last output of a container, if it can be read.
     fn output_of(&self, container: &Container) -> Option<ContainerEvidence> {
         self.know_secrets(&container.key());
+        secrets::know(credentials::of_host(self.config));
         let log = log_tail(self.clients.engine().ok()?, &container.id, LINES_MAX).ok()??;
         // Its container has the image by id.
         let image = self.record.service(&container.key()).map(|it| secrets::hide(&it.image));

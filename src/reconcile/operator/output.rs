@@ -16,6 +16,7 @@ use renew_core::config::{Config, Service};
 use renew_core::state::history::ContainerEvidence;
 use renew_core::state::jobs::Jobs;
 use renew_core::state::{Record, ServiceRecord, StateDir};
+use renew_stacks::stack::credentials;
 use renew_stacks::stack::secrets::{of_cache, of_released};
 
 /// The most lines and bytes of one container. A phone may fetch them every two seconds.
@@ -44,6 +45,7 @@ fn read(
     let (engine, record) = (clients.engine()?, state.record(name)?);
     record.keep_secret();
     secrets::know(of_cache(config, service));
+    secrets::know(credentials::of_host(config));
     let mut logs = Vec::new();
     for container in containers(engine, &record, &Jobs::of(&state, name)?.unwrap_or_default())? {
         versions(&record, &container).for_each(|it| secrets::know(of_released(config, it)));

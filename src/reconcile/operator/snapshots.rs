@@ -21,6 +21,7 @@ use renew_clients::connections::Clients;
 use renew_clients::docker::engine::Engine;
 use renew_clients::docker::own_container::require_exchange;
 use renew_core::config::Config;
+use renew_core::state::releases::destination::Past;
 use renew_core::state::snapshots::restore_target::release_for;
 use renew_core::state::snapshots::{ChosenSnapshots, REPLACES};
 use renew_core::state::{
@@ -146,7 +147,10 @@ pub fn restore(
     check_writers(clients, config, name, &record, &parts)?;
     let mut order = RollbackOrder { copies, ..order_for(&release, now) };
     // If only the data changes, the service gets no new hold, and keeps one that it has.
-    if order.release == record.release {
+    // Without a hold, the next run would take away the secrets that the data needs.
+    let past = Past::load(&state, name, &record);
+    let has_same_values = past.destination(&release, &Vec::from_iter(&parts)).changed.is_empty();
+    if order.release == record.release && has_same_values {
         order.hold.clone_from(&record.hold);
     }
     store_order(&state, &lock, record, order.clone())?;

@@ -39,6 +39,8 @@ pub fn tidy(
     needed.extend(all.flat_map(|(_, past)| {
         decrypted::of_definition(&past.definition).into_values().map(PathBuf::from)
     }));
+    let of_rollbacks = releases::destination::decrypted_files(&cx.state, service, new_record);
+    needed.extend(of_rollbacks.into_iter().map(PathBuf::from));
     let unneeded = &new_record.decrypted_files - &needed;
     // A file that cannot be deleted yet stays in the list, so that a later run tries again.
     new_record.decrypted_files = &needed | &delete(cx.clients, &cx.state, Some(service), unneeded);

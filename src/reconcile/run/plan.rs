@@ -37,6 +37,7 @@ use renew_core::decide::plan::{
 use renew_core::decide::snapshots::{DataTies, Method};
 use renew_core::state::Record;
 use renew_core::state::record::succession::Successor;
+use renew_core::state::releases::destination::changed_by_order;
 use renew_stacks::source::worktree::Moving;
 use renew_stacks::stack::builds::Sources;
 use renew_stacks::stack::declared;
@@ -412,6 +413,11 @@ fn wanted(scope: RunScope<'_>, target: &Target, observation: &Observation) -> Ve
             action.gist = Gist::AfterSnapshot;
         } else if is_missing && record.data.removed.contains(&key) && target.restores(&key) {
             action.explain(Gist::WentBack, format!("{BACK}, on the restored data"));
+        }
+    }
+    for (key, names) in changed_by_order(record) {
+        for action in actions.iter_mut().filter(|it| it.belongs_to(&key) && it.makes()) {
+            action.detail += &format!("; changed: {}", names.join(", "));
         }
     }
     if scope.is_rollback() {

@@ -22,7 +22,7 @@ use renew_base::sys::exec::background::Background;
 use renew_clients::connections::Clients;
 use renew_clients::wait::{Halt, Resumable, WaitReason};
 use renew_core::state::snapshots::stamp;
-use renew_core::state::{CopyStage, DataCopy};
+use renew_core::state::{CopyStage, DataCopy, SecretValues};
 
 /// The time limit for copying grows with the size of the data, and allows for a disk as slow as a
 /// memory card.
@@ -45,6 +45,7 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         taken: now,
         stage: CopyStage::Unused,
         writers: [].into(),
+        secrets: SecretValues::default(),
         is_spare: false,
         left_out: [].into(),
         is_partial: false,

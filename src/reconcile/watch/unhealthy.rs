@@ -21,6 +21,7 @@ use renew_core::config::{Config, Service};
 use renew_core::decide::answers::Health;
 use renew_core::events::{self, Checks, Concern, EventName, LastingProblem, OpenProblem};
 use renew_core::state::{Record, StateDir, pause};
+use renew_stacks::stack::credentials;
 use renew_stacks::stack::secrets::of_cache;
 
 /// The time for which a container may be unhealthy without a notice.
@@ -174,6 +175,7 @@ impl Poll<'_> {
         let _secrets = SecretScope::open();
         record.keep_secret();
         secrets::know(of_cache(self.config, service));
+        secrets::know(credentials::of_host(self.config));
         let first = &overdue[0];
         let log = log_tail(self.clients.engine()?, &first.id, 0)?.unwrap_or_default();
         let said = evidence(first, &log).health;

@@ -17,7 +17,7 @@ use renew_clients::docker::compose::{Compose, Scope, TempFile};
 pub use super::dollars::plain;
 
 /// Key of a variable's value in the model. Compose ignores `x-` keys everywhere.
-pub(crate) const VALUE: &str = "x-value";
+pub(crate) const VALUE: &str = renew_core::state::ServiceRecord::VALUE;
 /// Top-level key under which compose prints the requested values.
 const ANSWERS: &str = "x-renew-values";
 /// Sections whose entries can come from variables.

@@ -21,7 +21,7 @@ pub use service::{STOP_GRACE, ServiceView};
 
 /// The key with the path of the plain text of an encrypted file, in a bind and in a top-level secret
 /// or config.
-pub(crate) const OPENED: &str = "x-opened";
+pub(crate) const OPENED: &str = renew_core::state::ServiceRecord::OPENED;
 
 /// The names that a service's section refers to: a map by name, or a list of `{source}`.
 pub(crate) fn referred(section: &Value) -> BTreeSet<String> {

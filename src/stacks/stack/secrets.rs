@@ -167,7 +167,7 @@ fn spare_names(stack: &Stack, top: &Path, secrets: &mut Secrets) {
 }
 
 /// Splits a text into its runs of letters and digits: `shop/web:1` gives `shop`, `web` and `1`.
-fn tokens(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn tokens(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|token| !token.is_empty())
 }
 
@@ -184,7 +184,7 @@ fn without_variables(text: &str) -> String {
     })
 }
 
-fn read(path: &Path) -> String {
+pub(super) fn read(path: &Path) -> String {
     text_or_empty(path, BYTES_MAX)
 }
 

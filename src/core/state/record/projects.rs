@@ -146,6 +146,13 @@ impl ServiceRecord {
     /// The key of a job's definition that has its timing.
     pub const JOB: &str = "x-renew-job";
 
+    /// The key with the path of the plain text of an encrypted file, in a bind and in a top-level secret
+    /// or config.
+    pub const OPENED: &str = "x-opened";
+
+    /// The key with the value of the variable from which a secret or config takes its content.
+    pub const VALUE: &str = "x-value";
+
     /// The end of the id of an executable in [`ServiceRecord::files`].
     pub const PROGRAM: &str = "+x";
 

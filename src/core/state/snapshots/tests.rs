@@ -1,6 +1,6 @@
 use chrono::{DateTime, TimeDelta};
 
-use super::{CopyStage, DataCopy, DataRecord, ServiceKey, ServiceRecord};
+use super::{CopyStage, DataCopy, DataRecord, SecretValues, ServiceKey, ServiceRecord};
 use crate::state::{Record, Release};
 
 /// A snapshot of `place` that lies at `path`.
@@ -16,6 +16,7 @@ fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataCopy {
         taken: DateTime::UNIX_EPOCH,
         stage: CopyStage::Kept,
         writers: [].into(),
+        secrets: SecretValues::default(),
         is_spare: false,
         left_out: [].into(),
         is_partial: false,

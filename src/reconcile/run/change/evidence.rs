@@ -9,10 +9,12 @@ use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use renew_base::problem::Problem;
 use renew_base::problem::foreign::engine::StatusText;
+use renew_base::secrets;
 use renew_clients::docker::engine::{Container, LogTail, State, has_begun, log_tail};
 use renew_core::decide::effective_version::Why;
 use renew_core::decide::plan::{Action, ContainerState, Reason, ServiceKey, Step};
 use renew_core::state::history::{ContainerEvidence, LINES_MAX, bound};
+use renew_stacks::stack::credentials;
 
 /// Number of containers whose logs are read at once. Failures that come together share a cause.
 const CONTAINERS_MAX: usize = 5;
@@ -73,6 +75,9 @@ fn collect(
     keys.retain(|key| {
         !collected.iter().any(|e| e.project == key.project && e.compose_service == key.service)
     });
+    if !keys.is_empty() {
+        secrets::know(credentials::of_host(scope.cx.config));
+    }
     for key in keys.iter().take(CONTAINERS_MAX) {
         // Prefer a replica that does not run, then one that is unhealthy.
         let worst = observation.containers_of(key).min_by_key(|container| match container.state {

@@ -26,6 +26,7 @@ use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem, ask_for_output};
 use renew_core::config::value::choice::FilesAction;
 use renew_core::decide::plan::ServiceKey;
+use renew_core::state::releases::destination::Destination;
 use renew_core::state::snapshots::REPLACES;
 use renew_core::state::{
     DataCopy, DelayKey, Delays, History, OrderStage, Projects, Quarantine, Record, Release,
@@ -46,9 +47,11 @@ pub fn rehearse(scope: RunScope<'_>, record: &mut Record) -> Result<(), Problem>
     let open = record.order.clone().filter(|it| it.stage == OrderStage::Open && !scope.is_inner());
     let Some(order) = open else { return Ok(()) };
     let (state, before) = (&scope.cx.state, Standing::of(record));
-    let mut all = [Release::of(record)].into_iter().chain(releases::load(state, scope.name()));
     // If the release is no longer kept, the order stays open, and the status shows that.
-    let Some(release) = all.find(|release| release.id == order.release) else { return Ok(()) };
+    let Some(Destination { release, .. }) = Destination::of_order(state, scope.name(), record)
+    else {
+        return Ok(());
+    };
     quarantine_kept_failures(record, &History::read(state, scope.name())?);
     let signals = |name: &str| {
         matches!(scope.service.for_compose_service(name).planner.files, FilesAction::Signal(_))

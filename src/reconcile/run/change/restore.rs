@@ -25,7 +25,7 @@ use crate::snapshots::{candidates, git_repositories};
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::state::repository::commits;
-use renew_core::state::{CopyStage, OrderStage, Record};
+use renew_core::state::{CopyStage, OrderStage, Record, SecretValues};
 use renew_stacks::model::storage::data::{mounted_by, written_at, written_by};
 use renew_stacks::source::target::position;
 
@@ -188,11 +188,18 @@ fn enter_copies(
             copy.stage = CopyStage::Unused;
         }
     }
+    // Only an order knows the release that has used the present data. After a failure, the record has
+    // been set back already.
+    let secrets = match record.order_stage() {
+        Some(OrderStage::Rehearsed(_) | OrderStage::Begun(_)) => SecretValues::of(&before.projects),
+        Some(OrderStage::Open | OrderStage::Undoing { .. }) | None => SecretValues::default(),
+    };
     for copy in record.data.copies.iter_mut().filter(|copy| chosen.contains_key(&copy.path)) {
         // After the exchange, the folder of the snapshot holds the present data, which the present
         // images wrote.
         let users = ties.group_of(&ties.owners(&[copy.place.clone()].into())).members;
         copy.writers = members.writers(&users, &before);
+        copy.secrets.clone_from(&secrets);
         copy.inode = chosen.get(&copy.path).copied();
         (copy.stage, copy.is_spare) = (CopyStage::Restoring, false);
     }

@@ -8,7 +8,7 @@ use crate::snapshots::members::is_of_release;
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::State;
 use renew_core::decide::snapshots::Method;
-use renew_core::state::{DataCopy, Record};
+use renew_core::state::{DataCopy, Record, SecretValues};
 
 /// The record's entries for the snapshot, one for each copied folder, with the images that wrote
 /// its data.
@@ -37,6 +37,7 @@ pub fn entries(
         copies.push(DataCopy {
             after_failure,
             writers: members.writers(&tied.members, record),
+            secrets: SecretValues::of(&record.projects),
             left_out: left_out.map(|(name, _)| name.clone()).collect(),
             is_partial: snapshot.is_partial(&tied),
             is_live: snapshot.method == Method::Live,
