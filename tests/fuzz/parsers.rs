@@ -56,8 +56,17 @@ pub(super) fn all() -> impl Iterator<Item = &'static Parser> {
 
 const SHOWN: &[Parser] = &[Parser {
     name: "shown-text",
-    sources: &["base/text/sanitize.rs", "core/state/history/evidence.rs", "base/text/normalize.rs"],
+    sources: &[
+        "base/text/sanitize.rs",
+        "core/state/history/evidence.rs",
+        "base/text/normalize.rs",
+        "base/secrets/entities.rs",
+    ],
     words: &[
+        "&amp;",
+        "&#x3c;",
+        "mysql -p",
+        "redis-cli -a ",
         "\u{1b}[31m",
         "\u{1b}]0;",
         "\u{7}",
@@ -78,7 +87,10 @@ fn shown_text(input: &[u8]) -> Option<u64> {
     assert_eq!(one_line(&shown), shown, "sanitizing twice changes nothing");
     let told = normalize(text.to_string());
     assert_eq!(normalize(told.clone()), told, "normalizing twice changes nothing");
-    let hidden = Secrets::default().hide_in_output(&uncoloured(&text));
+    let mut secrets = Secrets::default();
+    secrets.add_credential("a&b<c");
+    secrets.add_credentials_in("", &text);
+    let hidden = secrets.hide_in_output(&uncoloured(&text));
     let lines = last_lines(&hidden, one_line);
     assert!(lines.iter().all(|line| !line.contains(char::is_control)), "{lines:?}");
     seen(&(shown, told, lines))
