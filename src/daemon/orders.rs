@@ -10,7 +10,7 @@ use renew_core::config::value::duration;
 use renew_core::events::{self, Event};
 use renew_core::state::access::Access;
 use renew_core::state::{Pause, StateDir, pause};
-use renew_reconcile::{PassRequest, lock_service};
+use renew_reconcile::{PageRollback, PassRequest, check_page_rollback, lock_service};
 
 /// A command that waits for the next run of its service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,14 +124,19 @@ fn apply(
         ServiceCommand::Resume => return pause(None),
         ServiceCommand::Order(order) => order,
     };
+    let search_first = |rollback| {
+        seen.map_or(Ok(()), |seen| check_page_rollback(clients, &request, service, rollback, seen))
+    };
     match order {
         ServiceOrder::Retry => renew_reconcile::retry(config, name, seen).map(drop),
         ServiceOrder::Follow => renew_reconcile::follow(config, name, seen).map(drop),
         ServiceOrder::Start => renew_reconcile::start(config, name, seen, now),
         ServiceOrder::Rollback(to) => {
+            search_first(PageRollback::WithoutData(*to))?;
             renew_reconcile::rollback(config, name, *to, seen, now).map(drop)
         }
         ServiceOrder::RollbackWithData(to) => {
+            search_first(PageRollback::WithData(*to))?;
             renew_reconcile::rollback_with_data(clients, config, name, Some(*to), seen, now)
                 .map(drop)
         }

@@ -5,10 +5,10 @@ use std::path::Path;
 use super::finding::{DEADLINE, Finding, Host};
 use renew_base::sys::disk::fs::real;
 use renew_clients::docker::engine::Container;
-use renew_clients::docker::unmounted::{SEARCH_LIMIT, search};
+use renew_clients::docker::unmounted::{Search, search};
 use renew_core::state::StateDir;
 
-/// One line for each running container with such data that nobody has given up.
+/// One line for each running container with such data that nobody has given up, or whose search fails.
 pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {
     // The check of the engine reports one that does not answer.
     let Ok(engine) = clients.engine() else { return Vec::new() };
@@ -26,14 +26,15 @@ pub(super) fn check(Host { config, clients }: Host<'_>) -> Vec<Finding> {
             false => it.working_dir.iter().any(|dir| folders.contains(&real(Path::new(dir)))),
         };
         for container in containers.iter().filter(is_own) {
-            let limit = end.saturating_sub(clients.clock.monotonic()).min(SEARCH_LIMIT);
-            if limit.is_zero() {
-                return findings;
+            let limit = end.saturating_sub(clients.clock.monotonic());
+            let Search { mut found, failure, .. } =
+                search(engine, clients.clock, container, limit, &clients.cancel);
+            if let Some(why) = failure {
+                let name = &container.name;
+                let message = format!("{name} was not fully searched for databases: {why}");
+                findings.push(Finding::ok("data", message).about(service.name.as_str()));
             }
-            let mut found = search(engine, clients.clock, container, limit).found;
-            found.retain(|it| {
-                !record.disposable_databases.contains(&it.fingerprint(&container.key()))
-            });
+            found.retain(|database| !record.may_lose(&container.key(), database));
             if found.is_empty() {
                 continue;
             }

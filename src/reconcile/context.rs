@@ -9,6 +9,7 @@ pub(crate) mod fix_search;
 pub mod pass_facts;
 mod providers;
 pub mod run_queue;
+pub mod searches;
 pub mod shared_projects;
 
 use std::cell::{Cell, OnceCell, RefCell};

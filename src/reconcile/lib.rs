@@ -64,6 +64,7 @@ pub use operator::leave::{Handback, leave};
 pub use operator::move_state::move_state;
 pub use operator::outdated::{TagQuery, check_tags, find_outdated};
 pub use operator::output::last_output;
+pub use operator::page_rollback::{PageRollback, check_page_rollback};
 pub use operator::push::PushIntake;
 pub use operator::snapshots::{discard, find_release_for_data, restore, rollback_with_data};
 pub use operator::{announce_rollback, start};

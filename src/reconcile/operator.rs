@@ -18,6 +18,7 @@ pub mod leave;
 pub mod move_state;
 pub mod outdated;
 pub mod output;
+pub mod page_rollback;
 pub mod push;
 pub mod snapshots;
 mod spared;

@@ -53,6 +53,7 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
     let mut record = Record { projects, attempts, stopped_by_hand, left_down, look, ..old.clone() };
     record.approvals.clone_from(&deployment.observation.record.approvals);
     record.layer_databases.clone_from(&deployment.observation.record.layer_databases);
+    record.slow_searches.clone_from(&deployment.observation.record.slow_searches);
     record.spared_by_upgrade.clone_from(&deployment.observation.record.spared_by_upgrade);
     let seen = &deployment.observation.record.images;
     record.images.tags.clone_from(&seen.tags);

@@ -48,13 +48,14 @@ use crate::record::{compared, history};
 use crate::report::ServiceReport;
 use crate::snapshots::activity::ActivityWatch;
 use crate::snapshots::traffic::Traffic;
+use admit::search_wait::{SearchWait, WaitPlace};
 use admit::{handover, proxy_turn};
 use applied::Applied;
 use change::todo::Todo;
 use change::{host_files, restarts};
 use finish::{outcome, summary};
 use images::meanwhile::Meanwhile;
-use images::{builds, old_images};
+use images::old_images;
 use opening::Opening;
 use plan::Plan;
 use preview::predict_run;
@@ -79,7 +80,7 @@ use snapshots::{activity, data_record};
 use targets::settings;
 use verify::Verifying;
 
-pub use preview::{is_fix, preview, resolve_only};
+pub use preview::{is_fix, losses_by_order, preview, resolve_only};
 
 /// Time that the compose process of a killed run gets to end after TERM.
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -101,13 +102,13 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         return Ok(());
     };
     *stage = match stage {
-        // Wait for hooks that were already running when the run began. That may take long, so the
-        // plan is made again afterwards.
-        Stage::AwaitHooks(wait) => {
-            wait.advance(scope, plan)?;
-            builds::replan(scope, plan, record, applied)?;
-            Stage::build(scope, plan, record)?
+        // The engine may take long to search the containers that a change would delete.
+        Stage::AwaitSearches(wait, meanwhile, inner) => {
+            heal_meanwhile(scope, record, meanwhile, inner, true)?;
+            Stage::after_searches(wait, scope, plan, record, applied, report)?
         }
+        // Wait for hooks that were already running when the run began.
+        Stage::AwaitHooks(wait) => Stage::after_hooks(wait, scope, plan, record, applied)?,
         // 6. Build
         Stage::Build(building, meanwhile, inner) => {
             heal_meanwhile(scope, record, meanwhile, inner, building.is_waiting)?;
@@ -202,6 +203,11 @@ fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progre
     // The compose files may have added settings (`x-renew`), which apply from here on.
     let service = Arc::clone(&plan.target.service);
     let scope = scope.with(&service);
+    if let Some(wait) = SearchWait::begin(scope, &plan, record, WaitPlace::FirstPlan) {
+        // This plan lacks their results, so all that it has entered into the record is dropped.
+        **record = scope.load_record()?;
+        return Ok(Progress { stage: Stage::await_searches(wait), plan, applied, report });
+    }
     // Decide whether the snapshot of a killed run may still be restored automatically.
     data_record::review(scope, &plan, record)?;
     // Protect the images of the deployed version from pruning, since a rollback needs them.

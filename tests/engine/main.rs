@@ -122,13 +122,14 @@ mod data_guards {
     pub mod accept;
     mod by_commit;
     mod heirs;
+    mod layer_search;
     pub mod mounts;
     pub mod moved_volume;
     mod needless_questions;
     mod network_back;
     mod orphans;
     pub mod project_rename;
-    mod sqlite_stack;
+    pub mod sqlite_stack;
     mod stopped_orphans;
     mod unmounted;
     mod unmounted_cases;

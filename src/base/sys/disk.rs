@@ -11,6 +11,7 @@ pub mod lock;
 pub mod mirror;
 pub mod mount_table;
 pub mod open_watch;
+pub mod overlay;
 pub mod path;
 pub mod spool;
 pub mod temp;

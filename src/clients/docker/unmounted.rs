@@ -1,39 +1,28 @@
 //! Searches a container's own layer for the databases that it has written there. The container need not run.
+//!
+//! The search reads the layer's upper directory where renew can, so the size of the image costs nothing.
+//! Otherwise it asks the engine, which then walks all files of the image too.
+
+mod formats;
+mod layer;
+mod scratch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::engine::{Container, Engine, EngineError, FileStart, Written, written_paths};
+use super::engine::{Container, Engine, overlay_of};
+use formats::{Candidate, SQLITE_LOG};
+use layer::{Deadline, EngineLayer, Layer, UpperLayer};
+use renew_base::sys;
+use renew_base::sys::exec::Cancel;
 use renew_base::sys::time::clock::Clock;
 use renew_core::decide::plan::{Database, DatabaseFormat};
+use scratch::Scratch;
 
-/// The time limit for one container. The engine walks all files of its image, too.
-pub const SEARCH_LIMIT: Duration = Duration::from_secs(10);
-
-/// The files that mark the data folder of a server, as seen from that folder.
-const MARKS: &[(DatabaseFormat, &str)] = &[
-    (DatabaseFormat::PostgreSql, "/global/pg_control"),
-    (DatabaseFormat::MySql, "/ibdata1"),
-    (DatabaseFormat::MySql, "/aria_log_control"),
-];
-const SQLITE_ENDINGS: &[&str] = &[".db", ".db3", ".sqlite", ".sqlite3"];
-/// The ending of the write-ahead log of SQLite, which has rows that the database itself still lacks.
-const SQLITE_LOG: &str = "-wal";
-/// The endings of the journal beside a database of SQLite, which may have any name.
-const SQLITE_JOURNALS: &[&str] = &[SQLITE_LOG, "-journal"];
-/// The beginning of such a database (sqlite.org/fileformat.html).
-const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
-/// What lies here is meant to be lost.
-const SCRATCH: &[&str] = &[
-    "/tmp",
-    "/var/tmp",
-    "/run",
-    "/var/cache",
-    "/var/lib/rpm",
-    "/usr/lib/sysimage",
-    "/var/lib/dnf",
-];
+/// The time limit for one container. The engine needs up to 85 µs for each file of the image.
+pub const SEARCH_LIMIT: Duration = Duration::from_mins(10);
 
 /// The result of a search.
 #[derive(Debug, Clone, Default)]
@@ -41,8 +30,6 @@ pub struct Search {
     pub found: BTreeSet<Database>,
     /// The reason why there may be more.
     pub failure: Option<String>,
-    /// The monotonic time at which it began.
-    pub began: Duration,
     pub took: Duration,
 }
 
@@ -52,89 +39,90 @@ pub fn search(
     clock: &dyn Clock,
     container: &Container,
     limit: Duration,
+    cancel: &Cancel,
 ) -> Search {
-    let mut search = Search { began: clock.monotonic(), ..Search::default() };
-    let end = search.began + limit;
-    match written_paths(engine, &container.id, limit) {
-        Ok(written) => Layer { engine, clock, container, end, written }.examine(&mut search),
-        Err(error) => search.failure = Some(error.to_string()),
-    }
-    Search { took: clock.monotonic().saturating_sub(search.began), ..search }
+    let (engine, began) = (&engine.cancelled_by(cancel), clock.monotonic());
+    let deadline = Deadline { clock, cancel, end: began + limit };
+    let mut found = BTreeSet::new();
+    let result = upper_layer(engine, container, deadline)
+        .and_then(|mut layer| examine(&mut layer, container, &mut found))
+        .or_else(|why| {
+            log::debug!("{}: the engine is asked for the written files: {why}", container.name);
+            let mut layer = EngineLayer::list(engine, &container.id, deadline)?;
+            examine(&mut layer, container, &mut found)
+        });
+    let failure = result.err().map(|why| why.to_string());
+    Search { found, failure, took: clock.monotonic().saturating_sub(began) }
 }
 
-/// The files that a container has written.
-struct Layer<'a> {
-    engine: &'a Engine,
-    clock: &'a dyn Clock,
-    container: &'a Container,
-    /// The monotonic time at which the search gives up.
-    end: Duration,
-    written: BTreeMap<String, Written>,
-}
-
-impl Layer<'_> {
-    /// Looks at each candidate while there is time. One that cannot be read does not hide the others.
-    fn examine(&self, search: &mut Search) {
-        for (file, database) in self.candidates() {
-            if self.clock.monotonic() >= self.end {
-                search.failure = Some(format!("no time was left for {database}"));
-                return;
-            }
-            match self.has_own_data(&file, database.format) {
-                Ok(true) => drop(search.found.insert(database)),
-                Ok(false) => {}
-                Err(error) => search.failure = Some(error.to_string()),
-            }
-        }
-    }
-
-    /// The databases that the names suggest, each by the file that tells more.
-    fn candidates(&self) -> BTreeMap<String, Database> {
-        let mut all = BTreeMap::new();
-        for path in self.written.keys() {
-            for &(format, mark) in MARKS {
-                if let Some(folder) = path.strip_suffix(mark) {
-                    let folder = if folder.is_empty() { "/" } else { folder };
-                    all.insert(path.clone(), Database { format, path: folder.to_owned() });
-                }
-            }
-            let named = SQLITE_ENDINGS.iter().any(|it| path.ends_with(it)).then_some(path.as_str());
-            if let Some(file) =
-                named.or(SQLITE_JOURNALS.iter().find_map(|it| path.strip_suffix(it)))
-            {
-                let database = Database { format: DatabaseFormat::Sqlite, path: file.to_owned() };
-                all.insert(file.to_owned(), database);
-            }
-        }
-        // The engine lists the mount point of a single file as written.
-        let is_mounted =
-            |path: &Path| self.container.mounts.iter().any(|it| path.starts_with(&it.destination));
-        all.retain(|file, _| !is_scratch(Path::new(file)) && !is_mounted(Path::new(file)));
-        all
-    }
-
-    /// Returns true if the file at `path` belongs to a database that is not just as its image has it.
-    fn has_own_data(&self, path: &str, format: DatabaseFormat) -> Result<bool, EngineError> {
-        let Some(file) = self.read(path)? else { return Ok(false) };
-        if format == DatabaseFormat::Sqlite && !file.content.starts_with(SQLITE_HEADER) {
-            return Ok(false);
-        }
-        // A file of the image is listed for a mere `chown` too, and gets a log by being read.
-        let is_older = self.container.created.is_some_and(|created| file.modified < created);
-        if !is_older || self.written.get(path) == Some(&Written::Added) {
-            return Ok(true);
-        }
-        let log = format!("{path}{SQLITE_LOG}");
-        Ok(self.written.contains_key(&log)
-            && self.read(&log)?.is_some_and(|it| !it.content.is_empty()))
-    }
-
-    fn read(&self, path: &str) -> Result<Option<FileStart>, EngineError> {
-        let left = self.end.saturating_sub(self.clock.monotonic());
-        FileStart::read(self.engine, &self.container.id, path, left)
+fn upper_layer<'a>(
+    engine: &Engine,
+    container: &Container,
+    deadline: Deadline<'a>,
+) -> io::Result<UpperLayer<'a>> {
+    deadline.time_left()?;
+    let overlay = overlay_of(engine, &container.id).map_err(layer::io_error)?;
+    match overlay.filter(|overlay| sys::container::sees(&overlay.upper)) {
+        Some(overlay) => UpperLayer::list(overlay.open()?, deadline),
+        None => Err(io::Error::other("renew sees no upper directory")),
     }
 }
 
-fn is_scratch(path: &Path) -> bool {
-    SCRATCH.iter().any(|it| path.starts_with(it)) || path.iter().any(|part| part == ".cache")
+/// Adds the databases of a `layer` to those `found`. A file that cannot be read does not hide the others.
+fn examine(
+    layer: &mut dyn Layer,
+    container: &Container,
+    found: &mut BTreeSet<Database>,
+) -> io::Result<()> {
+    let mut result = Ok(());
+    for (file, candidate) in candidates(layer, container) {
+        match database_at(layer, container, &file, candidate) {
+            Ok(database) => found.extend(database),
+            Err(why) => result = result.and(Err(why)),
+        }
+    }
+    result
+}
+
+/// The files that may show a database which is worth keeping.
+fn candidates(layer: &dyn Layer, container: &Container) -> BTreeMap<String, Candidate> {
+    let (paths, mut all) = (layer.paths(), BTreeMap::new());
+    all.extend(layer.paged_files().into_iter().map(|file| (file.to_owned(), Candidate::File)));
+    all.extend(paths.iter().filter_map(|path| formats::suggested_by(path)));
+    let scratch = Scratch::among(&paths);
+    // The engine lists the mount point of a single file as written.
+    let is_mounted =
+        |path: &Path| container.mounts.iter().any(|mount| path.starts_with(&mount.destination));
+    all.retain(|file, _| !scratch.contains(Path::new(file)) && !is_mounted(Path::new(file)));
+    all
+}
+
+/// The database that a `file` belongs to, unless that is just as the image has it.
+fn database_at(
+    layer: &mut dyn Layer,
+    container: &Container,
+    file: &str,
+    candidate: Candidate,
+) -> io::Result<Option<Database>> {
+    let Some(start) = layer.read(file)? else { return Ok(None) };
+    let database = match candidate {
+        Candidate::Server(database) => database,
+        Candidate::File => match formats::of_header(&start.content) {
+            Some(format) => Database { format, path: file.to_owned() },
+            None => return Ok(None),
+        },
+    };
+    // A file of the image counts as written after a mere `chown` too, and SQLite makes a log to read one.
+    let is_older = container.created.is_some_and(|created| start.modified < created);
+    let has_own_data = !is_older
+        || !layer.is_of_image(file, start.modified)
+        || database.format == DatabaseFormat::Sqlite && has_written_log(layer, file)?;
+    Ok(has_own_data.then_some(database))
+}
+
+/// Returns true if the container has written rows to the log of an SQLite `file`.
+fn has_written_log(layer: &mut dyn Layer, file: &str) -> io::Result<bool> {
+    let log = format!("{file}{SQLITE_LOG}");
+    Ok(layer.paths().contains(&log.as_str())
+        && layer.read(&log)?.is_some_and(|start| !start.content.is_empty()))
 }

@@ -252,17 +252,17 @@ impl EffectiveVersion {
 /// What a reason has in effect for a compose service that it holds as a whole.
 fn effect_of(why: &Why) -> EffectiveVersion {
     use Why::*;
-    let effect =
-        match why {
-            Hold(_) | Quarantine(_) | Retry(_) | Companion(_) | Order(_) | Restore
-            | FailedFile(_) => EffectiveVersion::GoesBack,
-            Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
-            | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | Stop(_)
-            | NeededBy(_) | Dependency(_) | StartOutage(_) | EmptyHeir(_) | Repaired
-            | Upgrade(_) => EffectiveVersion::Stays,
-            MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
-            Age | Pull => EffectiveVersion::KeepsImage,
-        };
+    let effect = match why {
+        Hold(_) | Quarantine(_) | Retry(_) | Companion(_) | Order(_) | Restore | FailedFile(_) => {
+            EffectiveVersion::GoesBack
+        }
+        Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
+        | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | Stop(_) | NeededBy(_)
+        | Dependency(_) | StartOutage(_) | EmptyHeir(_) | SharedImage(_) | Repaired
+        | Upgrade(_) => EffectiveVersion::Stays,
+        MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
+        Age | Pull => EffectiveVersion::KeepsImage,
+    };
     effect(why.clone())
 }
 

@@ -7,6 +7,7 @@ pub mod consent;
 pub(super) mod delays;
 pub mod extra_network;
 pub mod faults;
+pub mod layer_search;
 pub(super) mod left_down;
 pub(super) mod memory;
 pub mod move_over;
@@ -36,6 +37,7 @@ use attempt::Attempt;
 use consent::Consent;
 use delays::Delays;
 use extra_network::ExtraNetwork;
+use layer_search::SlowSearch;
 use left_down::LeftDown;
 use move_over::MoveOver;
 use order::RollbackOrder;
@@ -122,7 +124,9 @@ pub struct Record {
     pub consent: Consent,
     /// The databases in the own layer of the containers that were searched for a change, by container id.
     pub layer_databases: BTreeMap<String, BTreeSet<Database>>,
-    /// The fingerprints of such databases that may be lost at every change.
+    /// The searches among those that have taken long, by container id.
+    pub slow_searches: BTreeMap<String, SlowSearch>,
+    /// The consents to lose such databases at every change.
     pub disposable_databases: BTreeSet<String>,
     /// What the compose services found that have moved over from another directory.
     pub moves_over: Vec<MoveOver>,
@@ -145,6 +149,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// Returns true if somebody has agreed to lose a database in the containers of a compose service.
+    pub fn may_lose(&self, key: &ServiceKey, database: &Database) -> bool {
+        layer_search::may_lose(&self.disposable_databases, &self.accepted, key, database)
+    }
+
     /// Parses a record. A broken one counts as empty: the containers are adopted again, which never
     /// restarts anything.
     ///
@@ -457,7 +466,8 @@ mod tests {
     fn databases_in_containers_are_part_of_the_first_format() {
         let golden = include_str!("../../../tests/golden/service-record-v1-unmounted.json");
         let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
-        assert_eq!((record.layer_databases["c1"].len(), record.disposable_databases.len()), (3, 1));
+        assert_eq!((record.layer_databases["c1"].len(), record.disposable_databases.len()), (7, 2));
+        assert_eq!(record.slow_searches.len(), 2);
         let json = |text: &[u8]| serde_json::from_slice::<serde_json::Value>(text).unwrap();
         assert_eq!(json(&record.render()), json(golden.as_bytes()));
     }

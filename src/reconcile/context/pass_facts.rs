@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use super::searches::Searches;
 use renew_base::sys::threads::mutex::locked;
 use renew_clients::docker::engine::ContainerId;
-use renew_clients::docker::unmounted::Search;
 
 /// The facts of one pass. A clone shares them, so that a parked step can keep one.
 #[derive(Debug, Clone, Default)]
@@ -22,7 +22,7 @@ struct Shared {
     own_stops: Mutex<BTreeSet<String>>,
     found_idle: Mutex<BTreeSet<ContainerId>>,
     copied_files: Mutex<CopiedFiles>,
-    searches: Mutex<BTreeMap<ContainerId, Search>>,
+    searches: Mutex<Searches>,
     overtaken: Mutex<Vec<String>>,
 }
 
@@ -52,8 +52,8 @@ impl PassFacts {
         locked(&self.0.copied_files)
     }
 
-    /// The latest search for databases in each container.
-    pub fn searches(&self) -> MutexGuard<'_, BTreeMap<ContainerId, Search>> {
+    /// The searches for databases in containers.
+    pub fn searches(&self) -> MutexGuard<'_, Searches> {
         locked(&self.0.searches)
     }
 

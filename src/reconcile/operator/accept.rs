@@ -143,6 +143,8 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<
         refusals.into_iter().partition(|refusal| record.accepted.contains(&refusal.fingerprint));
     record.accepted.extend(now.iter().map(|refusal| refusal.fingerprint.clone()));
     let now = [now, spared::release(&target, &observation, &mut record)].concat();
+    // The next run need not wait for the same failure again.
+    record.slow_searches.clone_from(&observation.record.slow_searches);
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
     // back anything that is accepted.
     record.consent.end();
@@ -207,7 +209,7 @@ fn in_the_way(
     let applies = |refusal: &Refusal| match refusal.kind {
         RefusalKind::ProjectMismatch | RefusalKind::WrittenFile => true,
         // Only a container that is to be deleted has been searched.
-        RefusalKind::DataInContainer => true,
+        RefusalKind::DataInContainer | RefusalKind::SearchFailed => true,
         // A mount that exposes the repository can be accepted before any change is refused for it.
         RefusalKind::ExposesRepository if !memory.accepted.contains(&refusal.fingerprint) => true,
         _ => {

@@ -159,7 +159,7 @@ pub fn restore(
 
 /// The entries of an order for all `parts`, each a path with its inode. Returns `None` if there are
 /// no parts, their restore is under way, or one cannot be restored.
-fn choices(parts: &[DataCopy]) -> Option<ChosenSnapshots> {
+pub(super) fn choices(parts: &[DataCopy]) -> Option<ChosenSnapshots> {
     parts.first().filter(|copy| copy.stage != CopyStage::Restoring)?;
     parts.iter().map(DataCopy::choice).collect()
 }

@@ -60,10 +60,10 @@ pub fn still_accepted(
 }
 
 /// Replaces the acceptances of a `record` by those that `remain`. The databases among the others may be
-/// lost from now on.
+/// lost from now on, in any folder.
 pub fn keep_only(record: &mut Record, remain: BTreeSet<String>) {
-    let databases = record.accepted.difference(&remain).filter(|it| Database::is_named_by(it));
-    record.disposable_databases.extend(databases.cloned());
+    let ended = record.accepted.difference(&remain);
+    record.disposable_databases.extend(ended.filter_map(|it| Database::lasting_consent(it)));
     record.accepted = remain;
 }
 

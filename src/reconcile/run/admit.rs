@@ -22,6 +22,7 @@ pub mod pre_script;
 pub mod preflight;
 pub mod proxy_turn;
 pub mod running_hooks;
+pub mod search_wait;
 pub mod shared_resources;
 pub mod succession;
 pub mod way_back;

@@ -16,7 +16,7 @@ use super::rollback::probation;
 use super::scope::RunScope;
 use super::sites::{self, overtaking};
 use super::snapshots::forecast;
-use super::targets::{Target, settings};
+use super::targets::{Target, settings, unmounted};
 use crate::context::Context;
 use crate::context::fix_search::WantedFix;
 use crate::handover::exchange::PredictedRun;
@@ -30,7 +30,7 @@ use renew_core::config::checks::risks::MOUNT_LESS;
 use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::plan::{Reason, RefusalKind, refusals};
 use renew_core::decide::plan::{ServiceKey, Step};
-use renew_core::state::{CopyStage, Record};
+use renew_core::state::{CopyStage, Record, RollbackOrder};
 use renew_stacks::source::worktree::Moving;
 use renew_stacks::stack::secrets::of_service;
 
@@ -79,6 +79,24 @@ pub fn resolve_only(scope: RunScope<'_>) -> Result<(Target, Record), Problem> {
     // A recent change that has failed since sets the record back to the earlier release.
     probation::review(scope, &mut record)?;
     Ok((Target::resolve(scope, &mut record)?, record))
+}
+
+/// Describes the databases in containers that an `order` to roll back would delete, and the searches
+/// for them that have failed.
+pub fn losses_by_order(scope: RunScope<'_>, order: RollbackOrder) -> Result<Vec<String>, Problem> {
+    secrets::know(of_service(scope.service));
+    let mut record = Record { order: Some(order), ..scope.load_record()? };
+    let recorded = settings::recorded(scope, &record);
+    let opened = opening::open(scope.with(&recorded), &mut record, predict_run);
+    let Opening { plan, .. } = opened.map_err(problem_of)?;
+    let scope = scope.with(&plan.target.service);
+    // These are the actions before the gate, which only puts some of them off.
+    let actions = plan.target.actions(&plan.observation);
+    let restore = way_back::RestorePlan::of(scope, &plan, &record)?;
+    let removed = restore.map(|restore| restore.removed).unwrap_or_default();
+    let mut deleted = Vec::from_iter(&plan.observation.containers);
+    deleted.retain(|it| unmounted::deletes(&actions, it) || removed.contains(&it.key()));
+    unmounted::losses_in(scope, &record, &deleted)
 }
 
 /// Returns the report of a dry run, and its plan unless the service is paused.

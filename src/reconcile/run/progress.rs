@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use super::admit::proxy_turn::TurnWait;
 use super::admit::running_hooks::HookWait;
+use super::admit::search_wait::{SearchWait, WaitPlace};
 use super::admit::{Admission, Course, jobs};
 use super::applied::Applied;
 use super::change;
@@ -17,9 +18,10 @@ use super::change::{Applying, early, evidence, ordered, restarts, restore};
 use super::comparison::Comparison;
 use super::finish::lost_sites::SiteReview;
 use super::finish::summary;
-use super::images::builds::Building;
+use super::images::builds::{self, Building};
 use super::images::meanwhile::Meanwhile;
 use super::images::pull::Pulling;
+use super::pause;
 use super::plan::Plan;
 use super::rollback::{self, Reversal, forward, probation};
 use super::scope::{LockedRecord, RunScope};
@@ -31,6 +33,7 @@ use super::verify::{Verifying, soak};
 use crate::report::{Outcome, ServiceReport};
 use renew_base::problem::Problem;
 use renew_clients::connections::tracker::Doing;
+use renew_clients::wait::Resumable;
 use renew_core::decide::answers::Phase;
 use renew_core::decide::plan::{Action, Step, is_change};
 use renew_core::state::Record;
@@ -49,6 +52,8 @@ pub struct Progress {
 
 /// A step of a run, with the state that it keeps while it waits.
 pub enum Stage {
+    /// Waits for searches for databases in containers, or for the run that heals meanwhile.
+    AwaitSearches(SearchWait, Meanwhile, Box<Option<Progress>>),
     /// Waits for hooks that were running when the run began.
     AwaitHooks(HookWait),
     /// Waits for builds, or for the run that heals meanwhile.
@@ -76,8 +81,8 @@ pub enum Stage {
     CleanUp(Result<Outcome, Problem>),
     /// Asks the sites that owe an answer, and may wait for them.
     ReviewSites(Box<SiteReview>),
-    /// The last change has failed its probation during this run, which therefore plans anew. These
-    /// parts of the change stay.
+    /// The run plans anew, because its searches have ended or the last change has failed its probation.
+    /// These parts of that change stay.
     BeginAgain(SkippedRollbacks),
     /// The report is complete, or this problem replaces it.
     Done(Result<(), Problem>),
@@ -144,7 +149,8 @@ impl Progress {
         }
         // Before the checks there is nothing to clean up, and a failed clean-up is not repeated.
         self.stage = match self.stage {
-            Stage::AwaitHooks(_)
+            Stage::AwaitSearches(..)
+            | Stage::AwaitHooks(_)
             | Stage::Build(..)
             | Stage::Pull(..)
             | Stage::AwaitTurn(..)
@@ -177,6 +183,50 @@ impl Stage {
         }
     }
 
+    /// The stage of a `wait` for searches.
+    pub fn await_searches(wait: SearchWait) -> Stage {
+        Stage::AwaitSearches(wait, Meanwhile::default(), Box::default())
+    }
+
+    /// Waits for searches, and then chooses the stage that goes on with their results.
+    pub fn after_searches(
+        wait: &SearchWait,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &Applied,
+        report: &mut ServiceReport,
+    ) -> Resumable<Stage> {
+        // A pause ends the wait, and so frees the service for other commands.
+        if let Some(paused) = pause::paused(scope.cx, scope.service)? {
+            *report = paused;
+            return Ok(Stage::Done(Ok(())));
+        }
+        wait.advance(scope, plan)?;
+        match wait.place {
+            WaitPlace::FirstPlan => Ok(Stage::BeginAgain(SkippedRollbacks::default())),
+            WaitPlace::AfterPulls => {
+                plan.gate(scope).outdate_consent();
+                plan.begin_anew(scope, record)?;
+                plan.revise(scope, &applied.tried)?;
+                Ok(Stage::pull(scope, plan, record)?)
+            }
+        }
+    }
+
+    /// Waits for hooks, and then selects the builds. The wait may be long, so the plan is made again.
+    pub fn after_hooks(
+        wait: &mut HookWait,
+        scope: RunScope<'_>,
+        plan: &mut Plan,
+        record: &mut LockedRecord<'_>,
+        applied: &mut Applied,
+    ) -> Resumable<Stage> {
+        wait.advance(scope, plan)?;
+        builds::replan(scope, plan, record, applied)?;
+        Ok(Stage::build(scope, plan, record)?)
+    }
+
     /// Selects the builds of a plan.
     pub fn build(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
         let building = Building::select(scope, plan, record)?;
@@ -184,7 +234,11 @@ impl Stage {
     }
 
     /// Selects the pulls of a plan, or else goes on to its checks.
-    pub fn pull(scope: RunScope<'_>, plan: &Plan, record: &Record) -> Result<Stage, Problem> {
+    pub fn pull(
+        scope: RunScope<'_>,
+        plan: &Plan,
+        record: &LockedRecord<'_>,
+    ) -> Result<Stage, Problem> {
         Ok(match Pulling::select(scope, plan)? {
             Some(pulling) => {
                 Stage::Pull(early::starts(scope, plan, record)?.into_iter().collect(), pulling)
@@ -193,12 +247,18 @@ impl Stage {
         })
     }
 
-    /// Chooses the stage after the pulls: the turn of a change that bears on sites, or else the checks.
+    /// Chooses the stage after the pulls: a wait for searches, the turn of a change that bears on sites,
+    /// or else the checks.
     pub fn turn_or_admit(
         scope: RunScope<'_>,
         plan: &Plan,
-        record: &Record,
+        record: &LockedRecord<'_>,
     ) -> Result<Stage, Problem> {
+        if let Some(wait) = SearchWait::begin(scope, plan, record, WaitPlace::AfterPulls) {
+            // A run that heals meanwhile goes on from the stored record.
+            record.store()?;
+            return Ok(Stage::await_searches(wait));
+        }
         Ok(match TurnWait::begin(scope, plan, record)? {
             Some(wait) => Stage::AwaitTurn(Box::new(wait), Meanwhile::default(), Box::default()),
             None => Stage::Admit(Admission::default()),

@@ -66,7 +66,7 @@ use renew_core::config::Service;
 use renew_core::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use renew_core::decide::needs::{DECLARED, Graph};
 use renew_core::decide::plan::{
-    Action, Changes, Desired, Observed, Refusal, ServiceKey, UnmountedData, plan, refuse_for, ties,
+    Action, Changes, Desired, Observed, Refusal, ServiceKey, plan, refuse_for, ties,
 };
 use renew_core::decide::quarantine::Released;
 use renew_core::state::{OrderStage, Record};
@@ -114,7 +114,7 @@ pub struct Target {
     /// The refusals to start a renamed compose service without its data, as of the latest observation.
     abandoned: Vec<Refusal>,
     /// The databases that would be deleted with their containers, as of the latest observation.
-    unmounted: Vec<UnmountedData>,
+    pub unmounted: unmounted::Unmounted,
     /// Details on changed networks from the latest observation, for the text of a refusal.
     pub network_facts: networks::NetworkFacts,
     /// The files that containers made in another directory would lose, also for that text.
@@ -177,7 +177,7 @@ impl Target {
         let mut target = Target {
             git_wins,
             abandoned: Vec::new(),
-            unmounted: Vec::new(),
+            unmounted: unmounted::Unmounted::default(),
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
             contested: cx.worktree.contested(scope.name()),
@@ -276,7 +276,7 @@ impl Target {
             }
             let fallback = self.fallback.as_mut().map(|it| &mut it.desired);
             orphans::learn(scope, &self.stacks, &observation, &mut self.desired, fallback);
-            observation.observed.unmounted.clone_from(&self.unmounted);
+            observation.observed.unmounted.clone_from(&self.unmounted.data);
             observation.observed.free_to_move =
                 lacking_files::free_to_move(scope.top(), &self.stacks, &self.desired, &observation);
             untracked::enter(scope, &self.stacks, &mut observation)?;
@@ -302,9 +302,7 @@ impl Target {
             observation.observed.never_stopped =
                 old.filter(|key| self.restores(key) && observation.is_still_served(key)).collect();
             // The search goes by the waits, and a refusal makes further changes wait.
-            self.find_unmounted(scope, record, &mut observation)?;
-            if self.unmounted != observation.observed.unmounted {
-                self.unmounted = observation.observed.unmounted;
+            if self.find_unmounted(scope, record, &mut observation)? {
                 continue;
             }
             return Ok(observation);

@@ -143,7 +143,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
         "there is no image that could be started",
     ),
     (
-        &["Companion", "Dependency", "MissingImage", "NeededBy"],
+        &["Companion", "Dependency", "MissingImage", "NeededBy", "SharedImage"],
         "they take a tie, as the histories have",
     ),
     (&["Network"], "it takes a network, as the histories have"),

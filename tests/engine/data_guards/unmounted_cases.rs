@@ -1,22 +1,13 @@
 //! The other routes by which a container's own database could be deleted, and the limits of the search.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
 use serde_json::json;
 
-use super::sqlite_stack::{QUICK, n_listings, running, watch_listings, write_row};
+use super::sqlite_stack::{QUICK, n_listings, pair, running, watch_listings, write_row};
 use crate::change::asking::{closed_window, push, web};
 use crate::fixtures::shell;
 use crate::support::{Sandbox, Turn};
 
 const DATABASE: &str = "/app/app.db";
-
-/// A `web` beside another compose service.
-fn pair(tag: &str, side_tag: &str, of_side: &str) -> String {
-    web(tag, &format!("{QUICK}  side:\n    image: IMAGES/web:{side_tag}\n{QUICK}{of_side}"))
-}
 
 /// Fails unless the plan and the sync refuse for a database, and no container is replaced.
 #[track_caller]
@@ -56,6 +47,17 @@ fn the_search_goes_by_content_whatever_the_size_and_the_number_of_files() {
 #[test]
 fn a_database_of_the_image_counts_only_once_it_is_written() {
     let Some(sandbox) = running(json!({}), &web("1", QUICK)) else { return };
+    write_to_database_of_image(sandbox);
+}
+
+#[test]
+fn a_database_of_the_image_counts_alike_if_the_engine_is_asked() {
+    let Some(sandbox) = running(json!({}), &web("1", QUICK)) else { return };
+    watch_listings(&sandbox, || Turn::Pass);
+    write_to_database_of_image(sandbox);
+}
+
+fn write_to_database_of_image(sandbox: Sandbox) {
     shell(
         &sandbox,
         "docker run -d --name SANDBOX-seed --network none IMAGES/web:1
@@ -172,7 +174,7 @@ fn a_rollback_deletes_its_own_databases_and_no_others() {
     write_row(&sandbox, "web-1", DATABASE);
     let before = sandbox.ids();
     let failing = "    restart: always\n    command: [sh, -c, 'sqlite3 /new.db \"create table t (c)\"; exit 1']\n";
-    push(&sandbox, &pair("2", "2", failing));
+    push(&sandbox, &pair("2", "3", failing));
     sandbox.renew(["sync"]).expect(2).shows(&["rolled_back"]);
     sandbox.only_changed(&before, &["side"]);
     assert!(sandbox.version("side").starts_with("web:1 "));
@@ -205,28 +207,6 @@ fn what_the_refused_version_needs_is_not_removed() {
     write_row(&sandbox, "side-1", DATABASE);
     push(&sandbox, &web("2", QUICK).replace("  web:", "  side:"));
     refuses(&sandbox);
-}
-
-#[test]
-fn a_failed_or_slow_search_blocks_nothing_and_lifts_no_refusal() {
-    let Some(sandbox) = running(json!({}), &pair("1", "1", "")) else { return };
-    write_row(&sandbox, "side-1", DATABASE);
-    push(&sandbox, &pair("1", "2", ""));
-    refuses(&sandbox);
-    let is_slow = Arc::new(AtomicBool::new(false));
-    let asked = Arc::clone(&is_slow);
-    watch_listings(&sandbox, move || match asked.swap(false, Ordering::SeqCst) {
-        true => Turn::Then(Box::new(|| std::thread::sleep(Duration::from_secs(600)))),
-        false => Turn::Answer("HTTP/1.0 500 Broken\r\nContent-Length: 0\r\n\r\n".to_owned()),
-    });
-    for (tag, hangs) in [("2", false), ("3", true)] {
-        let before = sandbox.ids();
-        write_row(&sandbox, "web-1", DATABASE);
-        is_slow.store(hangs, Ordering::SeqCst);
-        push(&sandbox, &pair(tag, "2", ""));
-        sandbox.renew(["sync"]).expect(3).logs(&["cannot search"]);
-        sandbox.only_changed(&before, &["web"]);
-    }
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! A button does only what its page has shown, and some consents have none.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::{Value, json};
 
 use super::pages::{Pages, Visitor, between, shop};
 use crate::change::asking::events;
-use crate::support::wait_for;
+use crate::data_guards::sqlite_stack::watch_listings;
+use crate::support::{Turn, wait_for};
 
 fn with_mount(mount: &str) -> Value {
     let mut stack = shop("1");
@@ -124,6 +127,41 @@ fn no_button_gives_a_container_the_host_or_deletes_a_database() {
     next["services"]["web"]["environment"]["A"] = json!("1");
     pages.push(&next);
     has_no_button("data_in_container");
+}
+
+#[test]
+fn a_rollback_from_the_page_searches_first() {
+    let Some(mut pages) = Pages::open(|_| {}) else { return };
+    pages.sandbox.write("out/mended", "");
+    pages.push(&shop("1.1"));
+    assert_eq!(pages.sync(), "changed");
+    let (ann, before) = (pages.visitor("ann --act"), pages.sandbox.ids());
+    let in_web = |pages: &Pages, script| {
+        pages.sandbox.docker(["exec", &before["web"][0], "sh", "-c", script]);
+    };
+    let does_nothing = |pages: &Pages, label: &str, reason: &str| {
+        assert_eq!(pages.press(&ann, &ann.form(label)), "skipped");
+        let html = ann.reads("/services/shop");
+        let card = between(&html, "id=\"order\"", "</article>");
+        assert!(card.contains("Nothing was done") && card.contains(reason), "{card}");
+        assert_eq!(pages.sandbox.ids(), before);
+    };
+    in_web(&pages, r"printf 'SQLite format 3\0' >/app.db");
+    for label in ["Roll back to release 1", "Roll back to release 1 with its data"] {
+        does_nothing(&pages, label, "SQLite in /app.db");
+    }
+    assert_eq!(pages.sync(), "ok", "no order is left");
+
+    in_web(&pages, "busybox rm /app.db");
+    let is_first = AtomicBool::new(true);
+    watch_listings(&pages.sandbox, move || match is_first.swap(false, Ordering::SeqCst) {
+        true => Turn::Answer("HTTP/1.0 500 Broken\r\nContent-Length: 0\r\n\r\n".to_owned()),
+        false => Turn::Pass,
+    });
+    pages.restart();
+    does_nothing(&pages, "Roll back to release 1", "cannot search");
+    pages.press(&ann, &ann.form("Roll back to release 1"));
+    assert_eq!(pages.image(), "web:1");
 }
 
 #[test]

@@ -283,6 +283,8 @@ causes! {
         ServiceRemoved = "service_removed" in Daemon: "Remove them with the printed command, or keep them.";
         /// No such release is kept.
         NoRelease = "no_release" in Rollback: "Pick one from `renew history NAME`, or revert in git.";
+        /// A [button](web.md#buttons) would delete a database in a container, or the search for one has failed.
+        NeedsShell = "needs_shell" in Rollback: "Save the data, then run `renew rollback NAME` on the host.";
         /// The service has already gone back.
         BackAlready = "back_already" in Rollback: "Name the release with `--to`.";
         /// The state directory cannot be used.

@@ -4,7 +4,7 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
@@ -81,6 +81,31 @@ impl Beneath {
         let (above, name) = self.above(path)?;
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
         Ok(openat(above, name, flags | OFlags::CLOEXEC, Mode::empty())?.into())
+    }
+
+    /// Opens a folder, and nothing else. The empty path is the folder itself.
+    pub(super) fn open_folder(&mut self, path: &Path) -> io::Result<OwnedFd> {
+        if path.as_os_str().is_empty() {
+            return self.root.try_clone();
+        }
+        let (above, name) = self.above(path)?;
+        Ok(openat(above, name, OPEN_FOLDER, Mode::empty())?)
+    }
+
+    /// Opens a regular file for reading. Anything else counts as not found and is not opened, since
+    /// opening a device can have an effect.
+    pub(super) fn open_regular(&mut self, path: &Path) -> io::Result<File> {
+        let (above, name) = self.above(path)?;
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let handle = File::from(openat(above, name, flags, Mode::empty())?);
+        if !handle.metadata()?.is_file() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        // This opens the very file that was checked, whatever has its name by now (proc_pid_fd(5)).
+        let same_file = format!("/proc/self/fd/{}", handle.as_raw_fd());
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        // The file exists, so no error may say that it is not found.
+        open(same_file, flags, Mode::empty()).map(File::from).map_err(io::Error::other)
     }
 
     /// Reads the target of a link. Anything else counts as not found.

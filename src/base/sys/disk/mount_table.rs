@@ -13,6 +13,8 @@ pub struct MountEntry {
     pub place: PathBuf,
     /// True if nothing can be written through this mount.
     is_read_only: bool,
+    /// The options of its file system, separated by commas.
+    pub file_system_options: String,
 }
 
 impl MountEntry {
@@ -73,16 +75,14 @@ pub(in crate::sys) fn entries(table: &str) -> Vec<MountEntry> {
     let entry = |line: &str| {
         // A blank is written in octal.
         let mut fields = line.split(' ').skip(2).map(|field| field.replace("\\040", " "));
-        Some(MountEntry {
-            device: fields.next()?,
-            root: fields.next()?,
-            place: fields.next()?.into(),
-            // The options of the mount come first, and those of its file system last. After an error,
-            // ext4 of newer kernels stays mounted `rw` and refuses every write.
-            is_read_only: fields.next().into_iter().chain(fields.last()).any(|options| {
-                options.split(',').any(|option| ["ro", "emergency_ro"].contains(&option))
-            }),
-        })
+        let (device, root, place) = (fields.next()?, fields.next()?, fields.next()?.into());
+        // The options of the mount come first, and those of its file system last.
+        let mount_options = fields.next().unwrap_or_default();
+        let file_system_options = fields.last().unwrap_or_default();
+        // After an error, ext4 of newer kernels stays mounted `rw` and refuses every write.
+        let mut options = mount_options.split(',').chain(file_system_options.split(','));
+        let is_read_only = options.any(|option| ["ro", "emergency_ro"].contains(&option));
+        Some(MountEntry { device, root, place, is_read_only, file_system_options })
     };
     table.lines().filter_map(entry).collect()
 }

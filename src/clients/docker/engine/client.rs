@@ -94,6 +94,11 @@ impl Engine {
         Ok(Engine { http, socket, limits, version: format!("{major}.{minor}"), product })
     }
 
+    /// The same engine, with requests that end once `cancel` is set.
+    pub fn cancelled_by(&self, cancel: &Cancel) -> Engine {
+        Engine { http: Client::unix(&self.socket, cancel), ..self.clone() }
+    }
+
     /// The API version in use, such as `1.41`.
     pub fn api_version(&self) -> &str {
         &self.version

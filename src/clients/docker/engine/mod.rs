@@ -29,7 +29,7 @@ pub use containers::logs::{LiveLog, LogTail, log_tail};
 pub use containers::outgoing::{Outgoing, usual_name};
 pub use containers::shown::Shown;
 pub use containers::stats::usage;
-pub use containers::written::{Written, written_paths};
+pub use containers::written::{Written, overlay_of, written_paths};
 pub use distribution::DigestLookup;
 pub use endpoints::{Endpoints, connect, is_joined_by_compose};
 pub use error::EngineError;

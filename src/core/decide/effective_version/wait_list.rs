@@ -50,6 +50,13 @@ impl WaitList {
         }
     }
 
+    /// Removes all waits for this kind of reason.
+    pub fn remove_everywhere(&mut self, why: &Why) {
+        for waiter in Vec::from_iter(self.0.keys().cloned()) {
+            self.remove(&waiter, why);
+        }
+    }
+
     /// Returns true if nothing waits.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()

@@ -50,6 +50,8 @@ pub enum Why {
     Upgrade(String),
     /// This heir would start without the data of a compose service that git drops.
     EmptyHeir(String),
+    /// This compose service gets the same new image, and its container may hold a database.
+    SharedImage(String),
     /// Somebody has put another version in the place of renew's own container.
     Repaired,
     /// A tool has stopped this compose service.
@@ -149,6 +151,9 @@ impl fmt::Display for Why {
                 write!(out, "{command} or its next change in git (left_by_upgrade)")
             }
             Why::EmptyHeir(name) => write!(out, "{name} is allowed to start without the old data"),
+            Why::SharedImage(name) => {
+                write!(out, "{name}, which gets the same image, may be replaced")
+            }
             Why::Repaired => write!(
                 out,
                 "git or its tag brings another version, since somebody has replaced its container by hand"

@@ -55,9 +55,8 @@ pub use types::{
     Blanks, BuildFact, ContainerFact, ContainerState, Definition, Desired, DesiredService,
     DesiredStack, EncryptedSecret, ImageFact, KeptImage, KeptUntil, Observed, Registry, Renamed,
 };
-pub use unmounted::UnmountedData;
-pub use unmounted::{Database, DatabaseFormat};
-pub use waits::{HealingPlan, is_change, put_off, resting};
+pub use unmounted::{Database, DatabaseFormat, UnmountedData, failed_search_fingerprint};
+pub use waits::{HealingPlan, at_rest, is_change, put_off, resting};
 
 use dependents::follow;
 

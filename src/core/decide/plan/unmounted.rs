@@ -16,14 +16,31 @@ pub struct UnmountedData {
     pub key: ServiceKey,
     /// The name of the container.
     pub container: String,
+    pub container_id: String,
     pub databases: BTreeSet<Database>,
+    /// The reason why its search has not finished, so that there may be more.
+    pub unfinished: Option<String>,
+}
+
+impl UnmountedData {
+    /// Returns true if the container has to stay, given the `accepted` fingerprints.
+    pub fn is_refused(&self, accepted: &BTreeSet<String>) -> bool {
+        let of_search = failed_search_fingerprint(&self.key, &self.container_id);
+        self.unfinished.is_some() && !accepted.contains(&of_search)
+            || self.databases.iter().any(|it| !accepted.contains(&it.fingerprint(&self.key)))
+    }
+}
+
+/// Identifies the removal of one container without a finished search, for `renew accept`.
+pub fn failed_search_fingerprint(key: &ServiceKey, container_id: &str) -> String {
+    format!("search_failed {}/{} {container_id}", key.project, key.service)
 }
 
 /// A database in a container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Database {
     pub format: DatabaseFormat,
-    /// The file of SQLite, or the data folder of a server.
+    /// Its one file, or the data folder of a server.
     pub path: String,
 }
 
@@ -31,6 +48,10 @@ pub struct Database {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DatabaseFormat {
+    Bolt,
+    H2,
+    Lmdb,
+    MongoDb,
     MySql,
     PostgreSql,
     Sqlite,
@@ -45,16 +66,23 @@ impl Database {
         format!("{} {project}/{service} {}", Database::REFUSAL, self.path)
     }
 
-    /// Returns true for such a fingerprint.
-    pub fn is_named_by(fingerprint: &str) -> bool {
-        fingerprint.starts_with(Database::REFUSAL)
+    /// Turns such a fingerprint into the consent that it leaves, which is for the same name in any folder.
+    /// Returns `None` for the fingerprint of another refusal.
+    pub fn lasting_consent(fingerprint: &str) -> Option<String> {
+        let (key, path) = fingerprint.strip_prefix(Database::REFUSAL)?.split_once(" /")?;
+        Some(format!("{}{key} */{}", Database::REFUSAL, path.rsplit('/').next()?))
     }
 
     /// The folder that has all its files, since SQLite keeps recent rows in a journal beside its own.
     pub fn folder(&self) -> &str {
         match self.format {
-            DatabaseFormat::MySql | DatabaseFormat::PostgreSql => &self.path,
-            DatabaseFormat::Sqlite => {
+            DatabaseFormat::MongoDb | DatabaseFormat::MySql | DatabaseFormat::PostgreSql => {
+                &self.path
+            }
+            DatabaseFormat::Bolt
+            | DatabaseFormat::H2
+            | DatabaseFormat::Lmdb
+            | DatabaseFormat::Sqlite => {
                 Path::new(&self.path).parent().and_then(Path::to_str).unwrap_or("/")
             }
         }
@@ -65,6 +93,10 @@ impl Database {
 impl fmt::Display for Database {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let program = match self.format {
+            DatabaseFormat::Bolt => "Bolt",
+            DatabaseFormat::H2 => "H2",
+            DatabaseFormat::Lmdb => "LMDB",
+            DatabaseFormat::MongoDb => "MongoDB",
             DatabaseFormat::MySql => "MySQL",
             DatabaseFormat::PostgreSql => "PostgreSQL",
             DatabaseFormat::Sqlite => "SQLite",

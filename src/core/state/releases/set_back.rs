@@ -47,6 +47,7 @@ impl Standing {
             shared_tags: _,
             consent: _,
             layer_databases: _,
+            slow_searches: _,
             disposable_databases: _,
             moves_over: _,
             sites_before: _,

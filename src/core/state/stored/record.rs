@@ -16,6 +16,7 @@ use crate::state::record::FORMAT;
 use crate::state::record::approvals::Approvals;
 use crate::state::record::consent::Consent;
 use crate::state::record::extra_network::ExtraNetwork;
+use crate::state::record::layer_search::SlowSearch;
 use crate::state::record::move_over::MoveOver;
 use crate::state::record::pending::{Pending, PendingChange, SharedTag, StackFiles};
 use crate::state::record::secret_values::RecordSecrets;
@@ -132,6 +133,8 @@ struct StoredPending {
     consent: Consent,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     searched: BTreeMap<String, BTreeSet<Database>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    slow_searches: BTreeMap<String, SlowSearch>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     disposable: BTreeSet<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -183,6 +186,7 @@ impl From<StoredRecord> for Record {
             shared_tags: pending.shared_tags,
             consent: pending.consent,
             layer_databases: pending.searched,
+            slow_searches: pending.slow_searches,
             disposable_databases: pending.disposable,
             moves_over: pending.moves_over,
             sites_before: pending.sites,
@@ -236,6 +240,7 @@ impl From<Record> for StoredRecord {
                 shared_tags: record.shared_tags,
                 consent: record.consent,
                 searched: record.layer_databases,
+                slow_searches: record.slow_searches,
                 disposable: record.disposable_databases,
                 moves_over: record.moves_over,
                 sites: record.sites_before,

@@ -172,7 +172,7 @@ fn lacking_consent(
 
 impl RestorePlan {
     /// Plans the restore that a record has due, if it has one.
-    fn of(
+    pub fn of(
         scope: RunScope<'_>,
         plan: &Plan,
         record: &Record,

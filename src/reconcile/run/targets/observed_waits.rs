@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::images::{start_outage, unpulled};
 use super::spared;
-use super::unmounted::{self, Outlook};
+use super::unmounted::{self, Outlook, Unmounted};
 use super::versions::Versions;
 use super::{Target, abandoned, needed, predecessors, repaired, tied, unfinished, waits};
 use crate::observe::Observation;
@@ -73,6 +73,7 @@ impl Target {
         for (waiter, why) in start_outage::waits(&at)? {
             found_waits.add(waiter, why);
         }
+        unmounted::review_shared_images(&at, found_waits);
         observation.record.spared_by_upgrade = still_spared;
         // Wherever only a new image waits, show the planner the image of the release.
         let all = self.all_waits(scope, record, Some(observation));
@@ -90,13 +91,14 @@ impl Target {
         Ok(())
     }
 
-    /// Finds the databases anew that would be deleted with their containers, given all waits.
+    /// Finds the databases anew that would be deleted with their containers, given all waits. Returns
+    /// true if the waits have to be found again for that.
     pub(super) fn find_unmounted(
-        &self,
+        &mut self,
         scope: RunScope<'_>,
         record: &Record,
         observation: &mut Observation,
-    ) -> Result<(), Problem> {
+    ) -> Result<bool, Problem> {
         observation.observed.unmounted.clear();
         let outlook = Outlook {
             stacks: &self.stacks,
@@ -105,7 +107,12 @@ impl Target {
             due: self.actions(observation),
             exempt: self.exempt(scope, record, &self.decision)?,
         };
-        unmounted::enter(scope, &outlook, observation)
+        let awaited = unmounted::enter(scope, &outlook, observation)?;
+        // Searches may end one after the other, and the run plans again when all have.
+        let is_still_searching = !awaited.is_empty() && !self.unmounted.awaited.is_empty();
+        let has_changed = self.unmounted.data != observation.observed.unmounted;
+        self.unmounted = Unmounted { data: observation.observed.unmounted.clone(), awaited };
+        Ok(has_changed && !is_still_searching)
     }
 
     /// Lists the changes that have to wait together with a change whose image `is_missing`.

@@ -75,6 +75,8 @@ fn has_work(
     let moving = target.moving().except(stack_files::kept_by_last_run(target, &observation.record));
     Ok(actions.iter().any(|action| action.pull || action.step != Step::Nothing)
         || actions.iter().any(|action| is_refused_elsewhere(&observation.record, action))
+        // The run has to wait for a search, which may clear a change.
+        || !target.unmounted.awaited.is_empty()
         // A container would get a secret that is still encrypted.
         || target.desired.stacks.iter().any(|stack| !stack.encrypted_files.is_empty())
         // A change has yet to be verified.

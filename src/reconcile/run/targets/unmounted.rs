@@ -1,36 +1,44 @@
 //! Tells the planner about the databases that a run would delete with their containers. Changes nothing.
 //!
 //! Suppose that `web` mounts `/data` and writes SQLite to `/app/data/app.db`. Its next container would
-//! begin without that file, so the planner refuses the change. A search makes the engine walk all files
-//! of a container, so this module first plans without any find, and searches only what that plan deletes.
+//! begin without that file, so the planner refuses the change. A search may be costly, so this module
+//! first plans without any find, and searches only what that plan deletes.
 //!
 //! - The container of a change that waits for another reason is searched once, so that a person hears
 //!   of both reasons together, and again when the change is due.
-//! - A search that fails finds nothing. But what an earlier one has found in that container stands, or
-//!   a refusal would last only until the host is busy.
+//! - A search that has failed or is still under way refuses a change too, but no repair and no rollback.
+//!   What an earlier search has found in that container stands.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+mod findings;
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::versions::Versions;
 use crate::observe::Observation;
 use crate::run::scope::RunScope;
+use findings::{Findings, Need};
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
-use renew_clients::docker::engine::{Container, State};
-use renew_clients::docker::unmounted::{SEARCH_LIMIT, Search, search};
+use renew_clients::docker::engine::{Container, ContainerId, State};
 use renew_core::config::Mode;
 use renew_core::decide::closure::closure;
+use renew_core::decide::effective_version::{WaitList, Waiter, Why};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{
-    Action, Database, Desired, Gist, ServiceKey, Step, UnmountedData, ties, wanted,
+    Action, Desired, Gist, Reason, ServiceKey, Shared, Step, UnmountedData, at_rest, is_change,
+    ties, wanted,
 };
-use renew_core::state::Record;
 use renew_stacks::stack::Stacks;
 
-/// The age up to which a search counts for its pass, which observes many times. A pull may take longer.
-const SEARCH_AGE_MAX: Duration = Duration::from_secs(60);
-/// The time that failed searches may cost a pass. It begins no further one after that.
-const WASTED_MAX: Duration = Duration::from_secs(20);
+pub use findings::{has_database, losses_in};
+
+/// The result of the searches for one observation.
+#[derive(Default)]
+pub struct Unmounted {
+    pub(super) data: Vec<UnmountedData>,
+    /// The containers whose searches are still under way.
+    pub awaited: BTreeSet<ContainerId>,
+}
 
 /// What a run would do if no container had a database.
 pub(super) struct Outlook<'a> {
@@ -44,82 +52,162 @@ pub(super) struct Outlook<'a> {
     pub exempt: Keys,
 }
 
-/// Enters the endangered databases into an `observation`, without those that may be lost for good.
+/// A container that is deleted now or later.
+struct Endangered<'a> {
+    container: &'a Container,
+    need: Need,
+    pruned_networks: Vec<String>,
+}
+
+/// Enters the endangered databases into an `observation`, without those that may be lost for good. Returns
+/// the containers whose searches are still under way.
 pub(super) fn enter(
     scope: RunScope<'_>,
     outlook: &Outlook<'_>,
     observation: &mut Observation,
-) -> Result<(), Problem> {
-    let clients = scope.cx.clients;
-    let due = &outlook.due;
-    let waiting = waiting_changes(scope, outlook, observation);
-    let going_back = going_back(scope, outlook);
-    let is_asked_for = scope.is_preview() || clients.urgency.asked_at.is_some();
-    let Observation { containers, observed, record, .. } = observation;
-    let mut earlier = std::mem::take(&mut record.layer_databases);
-    for container in containers.iter() {
-        let (key, id) = (container.key(), &container.id.0);
-        let known = earlier.remove(id);
-        let is_started = due.iter().any(|it| it.starts_again() && it.containers.contains(id));
-        let is_deleted = deletes(due, container);
-        // A start without its network fails, and ends in a new container.
-        let pruned = match is_started || is_deleted {
-            true => pruned_networks(clients, container)?,
-            false => Vec::new(),
-        };
-        let is_due = is_deleted || !pruned.is_empty();
-        let finds = known.clone().filter(|it| !it.is_empty());
-        // A person who has stopped it in order to copy its database has yet to accept the change.
-        let awaits_start = |it: &Action| it.belongs_to(&key) && it.gist == Gist::AwaitsStart;
-        let is_waiting =
-            deletes(&waiting, container) || finds.is_some() && waiting.iter().any(awaits_start);
-        if going_back.contains(&key) || !is_due && !is_waiting {
-            record.layer_databases.extend(finds.map(|it| (id.clone(), it)));
-            continue;
+) -> Result<BTreeSet<ContainerId>, Problem> {
+    let endangered = endangered(scope, outlook, observation)?;
+    let needs = Vec::from_iter(endangered.iter().map(|it| (it.container, it.need)));
+    let all_findings = findings::gather(scope, &observation.record, &needs)?;
+
+    let Observation { containers, record, .. } = &*observation;
+    // The finds in other containers stand, in case their next search fails.
+    let mut layer_databases = record.layer_databases.clone();
+    layer_databases
+        .retain(|id, found| !found.is_empty() && containers.iter().any(|it| it.id.0 == *id));
+    let (mut slow_searches, mut awaited, mut entries) = (BTreeMap::new(), BTreeSet::new(), vec![]);
+    for (Endangered { container, need, pruned_networks }, findings) in
+        endangered.into_iter().zip(all_findings)
+    {
+        let Findings { mut databases, mut unfinished, slow_search, is_under_way } = findings;
+        let (key, id) = (container.key(), container.id.0.clone());
+        // An empty entry would say that the container has no database.
+        if unfinished.is_none() || !databases.is_empty() {
+            layer_databases.insert(id.clone(), databases.clone());
         }
-        let mut databases = match known {
-            Some(known) if !is_due && !is_asked_for => known,
-            known => databases_in(scope, container, known.unwrap_or_default())?,
-        };
-        record.layer_databases.insert(id.clone(), databases.clone());
-        databases.retain(|it| !record.disposable_databases.contains(&it.fingerprint(&key)));
-        if databases.is_empty() {
-            continue;
+        slow_searches.extend(slow_search.map(|slow| (id.clone(), slow)));
+        if is_under_way && need != Need::Repair {
+            awaited.insert(container.id.clone());
         }
-        let container = container.name.clone();
-        observed.unmounted.push(UnmountedData { key, container, databases });
-        if let Some(fact) = observed.containers.iter_mut().find(|it| it.id == *id) {
-            fact.lost_networks.extend(pruned);
+        // A change that waits anyway needs no refusal while its search may still succeed.
+        if need == Need::Repair || need == Need::LaterChange && is_under_way {
+            unfinished = None;
+        }
+        // The refusal of an accepted database remains, since its consent would end with it.
+        databases.retain(|it| {
+            !record.may_lose(&key, it) || record.accepted.contains(&it.fingerprint(&key))
+        });
+        if !databases.is_empty() || unfinished.is_some() {
+            let container = container.name.clone();
+            let data = UnmountedData { key, container, container_id: id, databases, unfinished };
+            entries.push((data, pruned_networks));
         }
     }
-    Ok(())
+
+    let Observation { observed, record, .. } = observation;
+    (record.layer_databases, record.slow_searches) = (layer_databases, slow_searches);
+    for (data, pruned_networks) in entries {
+        if let Some(fact) = observed.containers.iter_mut().find(|it| it.id == data.container_id) {
+            fact.lost_networks.extend(pruned_networks);
+        }
+        observed.unmounted.push(data);
+    }
+    Ok(awaited)
 }
 
-/// Returns true if a container has a database that may not be lost.
-///
-/// # Errors
-/// Fails if there is no engine.
-pub fn has_database(
+/// Lets the compose services wait that get the same new image as one whose container has to stay.
+/// Otherwise two versions of one application would run side by side.
+pub(super) fn review_shared_images(at: &Versions<'_>, waits: &mut WaitList) {
+    // A search may have ended since the last observation, and lifted its refusal.
+    waits.remove_everywhere(&Why::SharedImage(String::new()));
+    let Observation { observed, record, .. } = at.observation;
+    let refused = observed.unmounted.iter().filter(|data| data.is_refused(&record.accepted));
+    let refused = Keys::from_iter(refused.map(|data| data.key.clone()));
+    if refused.is_empty() {
+        return;
+    }
+    let changes = at.changes(observed);
+    let updated = changes.iter().filter(|action| at.has_new_image(action)).map(Action::key);
+    // One that is refused itself gets no wait, which would hide its refusal.
+    let (staying, others): (Keys, Keys) = updated.partition(|key| refused.contains(key));
+    for key in others {
+        let Some(partner) = staying.iter().find(|it| have_same_image(at, it, &key)) else {
+            continue;
+        };
+        let has_moved_tag = (record.service(&key).zip(at.desired.service(&key))).is_some_and(
+            |(recorded, declared)| recorded.image == declared.image && !declared.build,
+        );
+        // Behind a moved tag, its other changes go ahead on the image that it has.
+        let waiter = if has_moved_tag { Waiter::ImageOf(key) } else { Waiter::ComposeService(key) };
+        waits.add(waiter, Why::SharedImage(partner.service.clone()));
+    }
+}
+
+/// Returns true if git gives two compose services one image, under whatever names.
+fn have_same_image(at: &Versions<'_>, one: &ServiceKey, other: &ServiceKey) -> bool {
+    let names_of = |key| {
+        let Some((declared, image)) = at.image(key) else { return BTreeSet::new() };
+        let content = match image.build_for(declared) {
+            Some(build) => Some(build.key.clone()),
+            None => image.announced_digest.clone().or(image.local_id.clone()),
+        };
+        BTreeSet::from_iter([declared.image.clone()].into_iter().chain(content))
+    };
+    !names_of(one).is_disjoint(&names_of(other))
+}
+
+/// The containers that are worth a search.
+fn endangered<'a>(
     scope: RunScope<'_>,
-    record: &Record,
-    container: &Container,
-) -> Result<bool, Problem> {
-    let known = record.layer_databases.get(&container.id.0).cloned().unwrap_or_default();
-    let found = databases_in(scope, container, known)?;
-    Ok(found
-        .iter()
-        .any(|it| !record.disposable_databases.contains(&it.fingerprint(&container.key()))))
+    outlook: &Outlook<'_>,
+    observation: &'a Observation,
+) -> Result<Vec<Endangered<'a>>, Problem> {
+    let (due, mut found) = (&outlook.due, Vec::new());
+    if due.iter().all(Action::is_idle) {
+        return Ok(found);
+    }
+    let waiting = waiting_changes(scope, outlook, observation);
+    let healing = healing(outlook, observation);
+    let rolled_back = rolled_back(scope, outlook);
+    // A rollback deletes what the abandoned version has written, also in the guests of its namespaces.
+    let exempt = with_followers(&rolled_back, outlook.effective, Shared::is_namespace);
+    let following = with_followers(&rolled_back, outlook.effective, |_| true);
+    for container in observation.containers.iter().filter(|it| !exempt.contains(&it.key())) {
+        let (key, is_deleted) = (container.key(), deletes(due, container));
+        // A start without its network fails, and ends in a new container.
+        let pruned_networks = match starts(due, container) || is_deleted {
+            true => pruned_networks(scope.cx.clients, container)?,
+            false => Vec::new(),
+        };
+        let is_cut_off = !pruned_networks.is_empty();
+        let follows_rollback = following.contains(&key)
+            && due.iter().any(|it| it.belongs_to(&key) && it.reason == Reason::Dependent);
+        let is_repaired = is_deleted && (deletes(&healing, container) || follows_rollback)
+            || is_cut_off && (!is_deleted || starts(&healing, container));
+        // A person who has stopped it in order to copy its database has yet to accept the change.
+        let has_finds = (observation.record.layer_databases.get(&container.id.0))
+            .is_some_and(|known| !known.is_empty());
+        let awaits_start = |it: &Action| it.belongs_to(&key) && it.gist == Gist::AwaitsStart;
+        let need = if is_repaired {
+            Need::Repair
+        } else if is_deleted {
+            Need::Change
+        } else if deletes(&waiting, container) || has_finds && waiting.iter().any(awaits_start) {
+            Need::LaterChange
+        } else {
+            continue;
+        };
+        found.push(Endangered { container, need, pruned_networks });
+    }
+    Ok(found)
 }
 
 /// The actions that git asks for and that may become due, in place of those that are.
 fn waiting_changes(
     scope: RunScope<'_>,
-    Outlook { stacks, desired, due, exempt, .. }: &Outlook<'_>,
+    Outlook { stacks, desired, exempt, .. }: &Outlook<'_>,
     Observation { record, observed, .. }: &Observation,
 ) -> Vec<Action> {
-    if due.iter().all(Action::is_idle) {
-        return Vec::new();
-    }
     let mut actions = wanted(desired, &stacks.memory(record), observed);
     actions.retain(|action| {
         !exempt.contains(&action.key())
@@ -129,33 +217,57 @@ fn waiting_changes(
     actions
 }
 
-/// The compose services that a rollback replaces now, with those that live in their namespaces. One
-/// that merely stays on its release is guarded like any other.
-fn going_back(scope: RunScope<'_>, Outlook { effective, due, exempt, .. }: &Outlook<'_>) -> Keys {
+/// The actions that a run would take even if git had no change.
+fn healing(
+    Outlook { stacks, effective, .. }: &Outlook<'_>,
+    Observation { record, observed, .. }: &Observation,
+) -> Vec<Action> {
+    let (mut release, memory) = (at_rest(effective), stacks.memory(record));
+    for stack in &mut release.stacks {
+        let is_known = |name: &String| record.service(&ServiceKey::new(&stack.project, name));
+        stack.services.retain(|name, _| is_known(name).is_some());
+    }
+    let mut actions = wanted(&release, &memory, observed);
+    actions.retain(|action| !is_change(action, &release, &memory));
+    actions
+}
+
+/// The compose services that a rollback replaces now. One that merely stays on its release is guarded
+/// like any other.
+fn rolled_back(scope: RunScope<'_>, Outlook { due, exempt, .. }: &Outlook<'_>) -> Keys {
     let goes_back = |action: &&Action| match scope.is_rollback() {
         true => action.step != Step::Nothing,
         false => action.deletes() && !action.reason.is_repair(),
     };
-    let roots = &Keys::from_iter(due.iter().filter(goes_back).map(Action::key)) & exempt;
+    &Keys::from_iter(due.iter().filter(goes_back).map(Action::key)) & exempt
+}
+
+/// The `roots` with all compose services that are tied to them in a way that `counts`.
+fn with_followers(roots: &Keys, desired: &Desired, counts: impl Fn(Shared) -> bool) -> Keys {
     if roots.is_empty() {
-        return roots;
+        return Keys::new();
     }
-    let ties = ties(effective);
-    closure(roots, |parent: &ServiceKey| {
-        let guests = ties.iter().filter(|(_, parents)| {
-            parents.iter().any(|(shared, key)| shared.is_namespace() && key == parent)
+    let ties = ties(desired);
+    closure(roots.clone(), |parent: &ServiceKey| {
+        let followers = ties.iter().filter(|(_, parents)| {
+            parents.iter().any(|(shared, key)| counts(*shared) && key == parent)
         });
-        Vec::from_iter(guests.map(|(key, _)| key.clone()))
+        Vec::from_iter(followers.map(|(key, _)| key.clone()))
     })
 }
 
 /// Returns true if one of the `actions` deletes a container.
-fn deletes(actions: &[Action], container: &Container) -> bool {
+pub fn deletes(actions: &[Action], container: &Container) -> bool {
     actions.iter().any(|action| {
         action.deletes()
             && action.belongs_to(&container.key())
             && (action.makes() || action.containers.contains(&container.id.0))
     })
+}
+
+/// Returns true if one of the `actions` starts a container as it is.
+fn starts(actions: &[Action], container: &Container) -> bool {
+    actions.iter().any(|it| it.starts_again() && it.containers.contains(&container.id.0))
 }
 
 /// The networks of a stopped container that no longer exist, as after `docker network prune`.
@@ -169,30 +281,4 @@ fn pruned_networks(clients: &Clients<'_>, container: &Container) -> Result<Vec<S
         }
     }
     Ok(names)
-}
-
-/// Searches a container, unless this pass has just done so. The `known` databases stand if that fails.
-fn databases_in(
-    scope: RunScope<'_>,
-    container: &Container,
-    known: BTreeSet<Database>,
-) -> Result<BTreeSet<Database>, Problem> {
-    let clients = scope.cx.clients;
-    let (mut searches, now) = (scope.cx.facts.searches(), clients.clock.monotonic());
-    let is_outdated =
-        |it: &Search| it.failure.is_none() && now.saturating_sub(it.began) > SEARCH_AGE_MAX;
-    if searches.get(&container.id).is_none_or(is_outdated) {
-        let failed = searches.values().filter(|it| it.failure.is_some());
-        let mut search = match failed.map(|it| it.took).sum::<Duration>() < WASTED_MAX {
-            true => search(clients.engine()?, clients.clock, container, SEARCH_LIMIT),
-            false => Search { failure: Some("the engine is slow".to_owned()), ..Search::default() },
-        };
-        if let Some(why) = &search.failure {
-            log::warn!("{}: cannot search {} for databases: {why}", scope.name(), container.name);
-            search.found.extend(known);
-            search.found.extend(searches.remove(&container.id).into_iter().flat_map(|it| it.found));
-        }
-        searches.insert(container.id.clone(), search);
-    }
-    Ok(searches[&container.id].found.clone())
 }

@@ -68,6 +68,8 @@ pub enum RefusalKind {
     EncryptedInPlace,
     /// A container would be deleted that has a database outside every mount. An acceptance lasts for good.
     DataInContainer,
+    /// A container would be deleted whose search for such a database has not finished.
+    SearchFailed,
     /// The first build by renew would lack files that the build by hand could see.
     UntrackedFiles,
     /// A default that came with an upgrade of renew would change a container that is older. It is no
@@ -83,6 +85,7 @@ impl RefusalKind {
             RefusalKind::NotAllowed
             | RefusalKind::ExposesRepository
             | RefusalKind::DataInContainer
+            | RefusalKind::SearchFailed
             | RefusalKind::BranchMovedBack => true,
             RefusalKind::MountMoved
             | RefusalKind::WrittenFile
@@ -118,6 +121,7 @@ impl RefusalKind {
             RefusalKind::EncryptedSecret | RefusalKind::EncryptedInPlace => "encrypted_value",
             RefusalKind::BranchMovedBack => "branch_moved_back",
             RefusalKind::DataInContainer => Database::REFUSAL,
+            RefusalKind::SearchFailed => "search_failed",
             RefusalKind::UntrackedFiles => "untracked_files",
             RefusalKind::LeftByUpgrade => "left_by_upgrade",
         }
@@ -156,7 +160,7 @@ impl Refusal {
                 action.step == Step::Recreate
             }
             RefusalKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
-            RefusalKind::DataInContainer => action.deletes(),
+            RefusalKind::DataInContainer | RefusalKind::SearchFailed => action.deletes(),
             RefusalKind::UntrackedFiles => action.builds(),
             RefusalKind::BranchMovedBack | RefusalKind::LeftByUpgrade => false,
             // The file must not move, whatever `files_action` makes of that.

@@ -1,16 +1,30 @@
-//! The refusal of deleting a database that lies in a container's own layer.
+//! The refusal of deleting a database that lies in a container's own layer, or of deleting a
+//! container that could not be searched for one.
 
 use std::collections::BTreeSet;
 
 use super::refusal::{Refusal, RefusalKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::types::{Desired, Observed};
-use crate::decide::plan::unmounted::{Database, UnmountedData};
+use crate::decide::plan::unmounted::{Database, UnmountedData, failed_search_fingerprint};
 
-/// One refusal for each path of a compose service, in however many replicas it is.
+/// One refusal for each path of a compose service, in however many replicas it is, and one for each
+/// unfinished search.
 pub fn unmounted_databases(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
     let mut found: Vec<Refusal> = Vec::new();
-    for UnmountedData { key, container, databases } in &observed.unmounted {
+    for UnmountedData { key, container, container_id, databases, unfinished } in &observed.unmounted
+    {
+        found.extend(unfinished.iter().map(|why| Refusal {
+            kind: RefusalKind::SearchFailed,
+            project: key.project.clone(),
+            services: staying_with(key, desired),
+            topology: None,
+            description: format!(
+                "cannot search {container} for databases outside its mounts: {why}"
+            ),
+            way_out: "a later run tries again; or if that container has no data to keep".to_owned(),
+            fingerprint: failed_search_fingerprint(key, container_id),
+        }));
         for database in databases {
             let fingerprint = database.fingerprint(key);
             if let Some(known) = found.iter_mut().find(|it| it.fingerprint == fingerprint) {
