@@ -1,4 +1,4 @@
-//! The last release leaves stale code and orphans running. Today's binary shows them, and changes none
+//! Early releases leave stale code and orphans running. Today's binary shows them, and changes none
 //! before somebody accepts that.
 
 use serde_json::json;
@@ -7,6 +7,8 @@ use super::host::lives;
 use super::release::{Release, for_each};
 use crate::support::Sandbox;
 
+/// The last release that built and removed nothing without a setting.
+const LAST_WITH_OLD_DEFAULTS: Release = Release { commit: "1e453159" };
 const STACK: &str = "services:
   built: {build: ./code, network_mode: none}
   gone: {image: 'IMAGES/base:1', network_mode: none}
@@ -18,7 +20,7 @@ const GONE: &str = "  gone: {image: 'IMAGES/base:1', network_mode: none}\n";
 
 #[test]
 fn what_is_stale_at_the_upgrade_waits_for_consent() {
-    for_each(&[Release::last()], |release| {
+    for_each(&[LAST_WITH_OLD_DEFAULTS], |release| {
         let sandbox = Sandbox::open().expect("an engine");
         sandbox.publish("base:1");
         sandbox.publish("pulled:1");
