@@ -1,5 +1,7 @@
 //! The dump and the restore of docs/jobs.md, from the page's own text, on a real PostgreSQL beside a daemon.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 
 use serde_json::json;
@@ -29,6 +31,13 @@ fn push(sandbox: &Sandbox, minor: u32) {
         .replace(" find ", " busybox find ")
         .replace("(date ", "(busybox date ");
     sandbox.commit(&[("compose.yaml", &stack)], "An update");
+}
+
+/// The contents of the finished dumps, by name.
+fn dumps(sandbox: &Sandbox) -> BTreeMap<OsString, Vec<u8>> {
+    let files = fs::read_dir(sandbox.root().join("backups")).expect("dumps").flatten();
+    let finished = files.filter(|file| file.file_name() != ".unfinished");
+    finished.map(|file| (file.file_name(), fs::read(file.path()).expect("a dump"))).collect()
 }
 
 #[test]
@@ -85,12 +94,15 @@ fn a_dump_that_was_taken_between_updates_can_be_restored() {
         job()["waits_for"].as_str().map(|it| assert!(it.starts_with("web")))
     });
     sql("delete from orders; create table newer (id int)");
-    let dumps = fs::read_dir(sandbox.root().join("backups")).expect("dumps");
-    let newest = dumps.map(|it| it.expect("a dump").file_name()).max().expect("a dump");
-    sh(&restore.replace("2027-01-09.dump", &newest.to_string_lossy()));
+    let before_restore = dumps(&sandbox);
+    let newest = before_restore.keys().max().expect("a dump");
+    sh(&restore.replace("2027-01-09T030004.dump", &newest.to_string_lossy()));
     assert_eq!(sql("select id from orders order by 1"), "2\n3\n");
     assert_eq!(sql("select count(*) from pg_tables where tablename = $$newer$$"), "0\n");
     await_dump();
+    let all = dumps(&sandbox);
+    let is_kept = |(name, content)| all.get(name) == Some(content);
+    assert!(before_restore.iter().all(is_kept), "a later dump overwrites no earlier one");
     daemon.terminate();
     daemon.finish().expect(0);
 }
