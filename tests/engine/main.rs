@@ -382,6 +382,7 @@ mod sites {
     mod logins;
     mod lost;
     mod replies;
+    mod restrictions;
     pub mod rounds;
     mod traefik;
     mod traefik_cases;

@@ -14,6 +14,7 @@ pub mod locks;
 pub mod logins;
 pub mod others;
 pub mod overtaking;
+pub mod proxy_files;
 pub mod touches;
 
 use std::collections::BTreeSet;

@@ -117,6 +117,7 @@ impl Member {
             for site in
                 router.get(traefik::RULE).and_then(|it| traefik::sites_in(it)).unwrap_or_default()
             {
+                hosts.insert(site.host().to_owned());
                 let paths = uses.entry(site.host().to_owned()).or_default();
                 let used = paths.entry(site.path().to_owned()).or_default();
                 used.extend(traefik::middlewares_of(router));

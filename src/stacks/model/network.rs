@@ -6,6 +6,7 @@ pub mod gates;
 pub mod hosts;
 pub mod ports;
 pub mod rerouting;
+pub mod restrictions;
 pub mod routes;
 pub mod sites;
 pub mod traefik;

@@ -21,6 +21,7 @@ use crate::run::behind::behind;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::sites::others::OthersInGit;
+use crate::run::sites::proxy_files::ReleasedProxy;
 use crate::run::sites::{self, ROUTE_DELAY, locks, logins};
 use crate::sites::are_checked;
 use crate::sites::asking::{Asked, Question};
@@ -32,7 +33,7 @@ use renew_base::sys::threads::overlap::side_by_side;
 use renew_base::text::list::join_first;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Action, ServiceKey, Step};
-use renew_core::decide::sites::{Locks, Precedent};
+use renew_core::decide::sites::{Lock, Locks, Precedent};
 use renew_core::state::Record;
 use renew_core::state::record::sites::{AnsweredSite, SitesBefore};
 use renew_core::state::sites::KnownSites;
@@ -58,6 +59,8 @@ pub struct SiteCheck {
     changed: Keys,
     /// The definitions of the release.
     released: Vec<(ServiceKey, Value)>,
+    /// The changed proxies of the owed sites.
+    proxies: Vec<ReleasedProxy>,
     in_git: OthersInGit,
     /// Until this monotonic time an answer may come from the configuration before a signal, or by
     /// the route of the old labels: a new container often gets the address of the old one.
@@ -106,7 +109,9 @@ impl SiteCheck {
             now
         };
         let released = record.services().filter(|_| !open.is_empty());
+        let proxies = &before.answered.iter().map(|it| it.proxy.clone()).collect() & changed;
         SiteCheck {
+            proxies: proxies.into_iter().filter_map(|key| ReleasedProxy::of(record, key)).collect(),
             released: released.map(|(key, it)| (key, it.definition.clone())).collect(),
             open,
             before,
@@ -290,6 +295,7 @@ impl SiteCheck {
         // Only now is it worth looking for suspects in the whole host.
         let proxies = Proxies::of_host(scope.cx.clients, self.open.iter().map(|it| &it.named))?;
         let mut silent: Vec<(Keys, String)> = Vec::new();
+        let restricting = self.restricting_proxies(scope, plan)?;
         for watched in std::mem::take(&mut self.open) {
             let Some(before) =
                 watched.before().filter(|_| !watched.is_spared_by(&self.working_logins))
@@ -298,7 +304,9 @@ impl SiteCheck {
                 continue;
             };
             let mut others = self.others(scope, plan, applied, &proxies);
-            let hint = match watched.is_locked() {
+            let is_restricted =
+                restricting.contains(&before.proxy) && Lock::Gate.may_explain(watched.last_reply);
+            let hint = match watched.is_locked() || is_restricted {
                 true => Some(LOCKED.to_owned()),
                 false => others.outdated_address(&watched.named, before, watched.last_reply)?,
             };
@@ -318,6 +326,19 @@ impl SiteCheck {
             (key.clone(), join_first(&Vec::from_iter(own.map(|(_, it)| it.clone())), "; "))
         };
         Ok(blamed.into_iter().map(against).collect())
+    }
+
+    /// The proxies of the refused sites to whose files the change has added an access restriction.
+    fn restricting_proxies(&self, scope: RunScope<'_>, plan: &Plan) -> Result<Keys, Problem> {
+        let refused = self.open.iter().filter(|it| Lock::Gate.may_explain(it.last_reply));
+        let refusing = Keys::from_iter(refused.filter_map(|it| Some(it.before()?.proxy.clone())));
+        let mut restricting = Keys::new();
+        for proxy in self.proxies.iter().filter(|it| refusing.contains(&it.key)) {
+            if !scope.is_rollback() && proxy.gains_restriction(scope, plan)? {
+                restricting.insert(proxy.key.clone());
+            }
+        }
+        Ok(restricting)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Finds the sites that a compose service names for a reverse proxy: in the labels of Traefik and
 //! caddy-docker-proxy, and in the variable `VIRTUAL_HOST` of nginx-proxy. Only plain host names
-//! count, since renew could not choose a name for a wildcard.
+//! count, since renew could not choose a name for a wildcard. A route for one exact path does not
+//! count either: it is often a hook that acts on any request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,13 +29,12 @@ pub fn named_by(key: &ServiceKey, declared: ServiceView<'_>) -> BTreeSet<Site> {
     let labels = declared.labels();
     let routers = traefik::routers(key, &labels);
     let rules = routers.values().filter_map(|router| router.get(traefik::RULE));
-    let mut sites: BTreeSet<Site> =
-        rules.filter_map(|rule| traefik::sites_in(rule)).flatten().collect();
+    let mut sites: BTreeSet<Site> = rules.flat_map(|rule| traefik::sites_to_probe(rule)).collect();
     sites.extend(of_caddy(&labels));
     let variable = |name| declared.variable(name).unwrap_or_default();
     let path = variable("VIRTUAL_PATH");
-    // A path that begins with `~` is a regular expression.
-    let hosts = variable("VIRTUAL_HOST").split(',').filter(|_| !path.starts_with('~'));
+    // A path that begins with `~` is a regular expression, and one with `=` is exact.
+    let hosts = variable("VIRTUAL_HOST").split(',').filter(|_| !path.starts_with(['~', '=']));
     sites.extend(hosts.filter_map(|host| Site::named(host, path)));
     sites
 }
@@ -54,21 +54,20 @@ fn of_caddy(labels: &BTreeMap<String, String>) -> Vec<Site> {
                 (true, ["host", names @ ..]) => addresses.extend(names),
                 (true, names) if directive.ends_with(".host") => addresses.extend(names),
                 (false, [first, ..]) if CADDY_ROUTES.contains(&unnumbered(directive)) => {
-                    paths.insert(if first.starts_with('/') {
-                        first.trim_end_matches('*')
-                    } else {
-                        ""
-                    });
+                    paths.insert(if first.starts_with('/') { *first } else { "" });
                 }
                 _ => {}
             }
         }
         paths.extend(paths.is_empty().then_some(""));
+        // Without a wildcard, Caddy matches a path exactly.
+        paths.retain(|path| path.is_empty() || path.ends_with('*'));
         for address in addresses {
             let address = address.split_once("://").map_or(address, |(_, rest)| rest);
             let (place, own_path) = address.split_at(address.find('/').unwrap_or(address.len()));
             let host = place.trim_end_matches(":443").trim_end_matches(":80");
-            let whole = |path| format!("{}{path}", own_path.trim_end_matches('*'));
+            let own_path = own_path.trim_end_matches('*');
+            let whole = |path: &str| format!("{own_path}{}", path.trim_end_matches('*'));
             sites.extend(paths.iter().filter_map(|path| Site::named(host, &whole(path))));
         }
     }
@@ -93,6 +92,9 @@ mod tests {
         for (declared, expected) in [
             (labels(json!({ rule: "Host(`a`) && PathPrefix(`/$$x`)" })), "a/$x"),
             (labels(json!({ rule: "Host(`a`)", "traefik.enable": "false" })), ""),
+            (labels(json!({ rule: "Host(`a`) && Path(`/hook`)" })), ""),
+            (labels(json!({ "caddy": "a", "caddy.reverse_proxy": "/hook {{upstreams}}" })), ""),
+            (json!({ "environment": { "VIRTUAL_HOST": "a", "VIRTUAL_PATH": "= /hook" } }), ""),
             (labels(json!({ "traefik.tcp.routers.a.rule": "HostSNI(`a`)" })), ""),
             (labels(json!({ "caddy": "a, http://b c:443", "caddy.reverse_proxy": up })), "a b c"),
             (

@@ -3,7 +3,8 @@
 //!
 //! A rule is a boolean expression, such as ``Host(`a.org`) && (Path(`/up`) || PathPrefix(`/api`))``.
 //! It is multiplied out into alternatives, here `a.org/up` and `a.org/api`. An alternative is a
-//! site if it has a host, and asks for nothing that a plain GET lacks.
+//! site if it has a host, and asks for nothing that a plain GET lacks. One with an exact `Path` is
+//! often a hook that acts on any request, so renew probes it only if `sites` lists it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -138,7 +139,13 @@ pub fn typos(labels: &BTreeMap<String, String>) -> BTreeSet<(&String, &String)> 
 
 /// The sites in a rule; `None` if it cannot be read.
 pub fn sites_in(rule: &str) -> Option<Vec<Site>> {
-    Some(alternatives(rule)?.into_iter().filter_map(|it| Site::named(it.host?, it.path)).collect())
+    Some(alternatives(rule)?.iter().filter_map(Alternative::site).collect())
+}
+
+/// The sites in a rule that renew may probe unasked: all but those with an exact `Path`.
+pub fn sites_to_probe(rule: &str) -> Vec<Site> {
+    let all = alternatives(rule).unwrap_or_default();
+    all.iter().filter(|it| !it.has_exact_path).filter_map(Alternative::site).collect()
 }
 
 fn alternatives(rule: &str) -> Option<Vec<Alternative<'_>>> {
@@ -188,9 +195,14 @@ pub fn names_in(list: &str) -> BTreeSet<String> {
 struct Alternative<'r> {
     host: Option<&'r str>,
     path: &'r str,
+    has_exact_path: bool,
 }
 
 impl Alternative<'_> {
+    fn site(&self) -> Option<Site> {
+        Site::named(self.host?, self.path)
+    }
+
     /// Returns true if one pair of quotes holds a comma, a blank or a slash, as in `a.org, b.org` or
     /// `https://a.org`.
     fn has_more_than_a_name(&self) -> bool {
@@ -224,6 +236,7 @@ impl<'r> Parser<'r> {
             let both = |one: &Alternative<'r>, other: &Alternative<'r>| Alternative {
                 host: one.host.or(other.host),
                 path: if other.path.len() > one.path.len() { other.path } else { one.path },
+                has_exact_path: one.has_exact_path || other.has_exact_path,
             };
             let pairs = all.iter().flat_map(|one| next.iter().map(move |other| both(one, other)));
             all = pairs.take(ALTERNATIVES_MAX).collect();
@@ -255,10 +268,13 @@ impl<'r> Parser<'r> {
         loop {
             let argument = self.quoted()?;
             match name.as_str() {
-                "host" | "hostheader" => found.push(Alternative { host: Some(argument), path: "" }),
+                "host" | "hostheader" => {
+                    found.push(Alternative { host: Some(argument), ..Alternative::default() });
+                }
                 // In Traefik 2, braces begin a pattern.
                 "path" | "pathprefix" if !argument.contains('{') => {
-                    found.push(Alternative { host: None, path: argument });
+                    let has_exact_path = name == "path";
+                    found.push(Alternative { host: None, path: argument, has_exact_path });
                 }
                 _ => {}
             }
@@ -315,6 +331,22 @@ mod tests {
             let found =
                 Vec::from_iter(sites_in(rule).iter().flatten().map(Site::to_string)).join(" ");
             assert_eq!(found, sites, "{rule:.80}");
+        }
+    }
+
+    #[test]
+    fn an_exact_path_is_not_probed() {
+        for (rule, sites) in [
+            ("Host(`a`) && Path(`/hooks/open-door`)", ""),
+            ("path(`/`) && Host(`a`, `b`)", ""),
+            ("Host(`a`) && Path(`/x`, `/y`)", ""),
+            ("Host(`a`) && PathPrefix(`/x`) && Path(`/x`)", ""),
+            ("Host(`a`) && (Path(`/x`) || PathPrefix(`/y`))", "a/y"),
+            ("Host(`a`) && Path(`/x`) || Host(`b`)", "b"),
+            ("Host(`a`) && !Path(`/x`)", "a"),
+        ] {
+            let found = Vec::from_iter(sites_to_probe(rule).iter().map(Site::to_string)).join(" ");
+            assert_eq!(found, sites, "{rule}");
         }
     }
 
