@@ -20,6 +20,7 @@ pub mod recorded;
 pub mod renamed_projects;
 pub mod respell;
 pub mod secrets;
+pub mod selection;
 pub mod settings;
 
 pub mod upgrade;

@@ -189,6 +189,7 @@ mod green {
     mod commits;
     mod endings;
     mod histories;
+    mod host_files;
     mod messages;
     mod removals;
     mod takeovers;

@@ -16,6 +16,7 @@ pub mod pending;
 pub(super) mod projects;
 pub(super) mod quarantine;
 pub(super) mod secret_values;
+pub mod selection;
 pub mod settings;
 pub mod sites;
 pub mod stops;
@@ -47,6 +48,7 @@ use quarantine::{Hold, Probation, Quarantine, Quarantines};
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets;
 use secret_values::RecordSecrets;
+use selection::Selection;
 use settings::StackSettings;
 use sites::SitesBefore;
 use stops::{Look, Stop};
@@ -134,6 +136,8 @@ pub struct Record {
     pub sites_before: Option<SitesBefore>,
     /// What the upgrade has left as it was; `None` in the record of a renew that built nothing unasked.
     pub spared_by_upgrade: Option<Vec<Spared>>,
+    /// What has selected its compose services; `None` until a run has noted that.
+    pub selection: Option<Selection>,
     /// The settings from its compose files.
     pub settings: StackSettings,
     /// The folders of the repository that its compose files have left. Its containers may still name one.
@@ -437,14 +441,6 @@ mod tests {
         let record = Record::parse(ENV.as_bytes(), Path::new("golden")).unwrap();
         assert_eq!(record.memory().projects["shop"].services["web"].env.as_deref(), Some("e1"));
         assert_eq!(String::from_utf8(record.render()).unwrap(), ENV);
-    }
-
-    #[test]
-    fn the_last_look_is_part_of_the_first_format() {
-        let golden = include_str!("../../../tests/golden/service-record-v1-look.json");
-        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
-        assert!(record.stops()[0].was_failing);
-        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
     }
 
     #[test]

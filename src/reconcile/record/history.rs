@@ -154,6 +154,7 @@ const OF_CHANGE: &[Cause] = &[
     Cause::SiteSilent,
     Cause::SiteUnchecked,
     Cause::SiteChanged,
+    Cause::PortClosed,
     Cause::RouterTaken,
     Cause::FileNotRestored,
     Cause::FileSetBack,

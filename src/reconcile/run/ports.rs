@@ -9,7 +9,8 @@
 //! The ports of a release are noted after its verification and in the runs of its probation. Right
 //! before the next change they are read again from the running container, and that reading counts.
 //! But if the container then listens on none of its routes, it has stopped serving, and the earlier
-//! note holds. A release without a note has the ports of that last reading.
+//! note holds. A release without a note has the ports of that last reading. Each reading keeps which
+//! ports were open at the end of the verification: none, for a container that renew has adopted.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use super::scope::RunScope;
 use super::targets::Target;
 use crate::observe::{Observation, listeners};
 use crate::verify::ports::{OwedPorts, Version};
-use renew_base::problem::Problem;
+use renew_base::problem::{Cause, Problem};
 use renew_base::sys::container::{self, Namespace};
 use renew_base::sys::net::ports::InnerPorts;
 use renew_clients::docker::engine::State;
@@ -34,6 +35,14 @@ pub struct Ports<'a> {
     pub scope: RunScope<'a>,
     pub target: &'a Target,
     pub observation: &'a Observation,
+}
+
+/// A remark on a version that has passed without showing all ports of the old one.
+pub enum Finding {
+    /// A note that renew cannot see its ports.
+    Unseen(String),
+    /// A warning that it was excused from a port which its compose file still names.
+    Closed(Problem),
 }
 
 impl Ports<'_> {
@@ -78,17 +87,17 @@ impl Ports<'_> {
 
     /// Enters the ports on which the containers listen into the `new` record. A program may open
     /// some long after its start. So each run during the probation (the minutes after a change)
-    /// looks again, until all ports that the compose file names have been seen. Returns notes on
-    /// `owed` ports that could not be checked, or that the new version has given up.
+    /// looks again, until all ports that the compose file names have been seen. Returns the
+    /// findings on `owed` ports.
     pub fn remember(
         &self,
         new: &mut Record,
         owed: &BTreeMap<ServiceKey, OwedPorts>,
-    ) -> Result<Vec<String>, Problem> {
+    ) -> Result<Vec<Finding>, Problem> {
         let probation = self.scope.service.verify.probation;
         let age = new.at.and_then(|at| (self.scope.now() - at).to_std().ok());
         let is_recent = age.is_some_and(|age| age < probation);
-        let mut notes = Vec::new();
+        let mut findings = Vec::new();
         for (key, _) in self.target.effective().services() {
             let Some(routes) = self.routes(&key).filter(|routes| !routes.is_empty()) else {
                 continue;
@@ -110,16 +119,20 @@ impl Ports<'_> {
                 !added.is_empty()
             };
             match (&known, &seen) {
+                // This run has verified the version.
+                (None, _) if owed.contains_key(&key) => {
+                    release.listened = seen.map(|seen| Listened { verified: None, ..seen });
+                }
                 (None, _) => release.listened = seen,
                 (Some(old), Some(now)) if gains(now, old) => release.listened = seen,
                 (Some(_), _) => {}
             }
-            // The notes are only for a version that has become the release, and runs.
+            // The findings are only for a version that has become the release, and runs.
             if let Some(owed) = owed.get(&key).filter(|_| self.runs(&key, release)) {
-                notes.extend(unchecked(&key.service, owed, release.listened.as_ref()));
+                findings.extend(finding(&key.service, owed, release.listened.as_ref()));
             }
         }
-        Ok(notes)
+        Ok(findings)
     }
 
     /// The routes of the version that is to run; `None` if its ports are not checked.
@@ -168,6 +181,7 @@ impl Ports<'_> {
             return Ok(recorded);
         };
         let Some(sight) = listeners::poll(clients, &container)? else { return Ok(recorded) };
+        let recorded = recorded.unwrap_or_default();
         let mut now = sight.listened;
         let routed = self.routes(key).unwrap_or_default().ports(&container.exposed_ports);
         // The container listens on none of the ports that get traffic, so it has stopped serving.
@@ -175,9 +189,9 @@ impl Ports<'_> {
         // leaves out the ports that may be those of another container in the same network
         // namespace.)
         if now.own.is_disjoint(&routed) {
-            now.own.extend(&recorded.unwrap_or_default().own & &routed);
+            now.own.extend(&recorded.own & &routed);
         }
-        Ok(Some(now))
+        Ok(Some(now.verified_with(recorded.at_verification())))
     }
 
     /// Returns true if no compose service of a project is to differ from the release in more than
@@ -242,20 +256,31 @@ impl Ports<'_> {
     }
 }
 
-/// Returns a note if a version has passed without showing all ports of the old one: either renew
-/// cannot see its ports, or it was allowed to give up one that the compose file still names.
-fn unchecked(name: &str, owed: &OwedPorts, listening: Option<&Listened>) -> Option<String> {
+/// Compares the ports on which the compose service `name` is `listening` with those that it `owed`.
+fn finding(name: &str, owed: &OwedPorts, listening: Option<&Listened>) -> Option<Finding> {
     let Some(listening) = listening else {
-        return Some(format!("verify.ports cannot see {name}, so its ports were not checked"));
+        let note = format!("verify.ports cannot see {name}, so its ports were not checked");
+        return Some(Finding::Unseen(note));
     };
-    let not_required = match &owed.version {
+    let before = owed.before.as_ref()?;
+    let given_up = match &owed.version {
         Version::Same => return None,
-        Version::Earlier(had) => &owed.before.as_ref()?.own - had,
+        Version::Earlier(had) => &before.own - had,
         Version::New { retired } => retired.clone(),
     };
-    // The first of these old ports that the compose file names, and on which nothing listens.
-    let (number, _) = *(&(&not_required & &owed.routes.named) - &listening.all()).first()?;
-    Some(format!(
-        "this version of {name} has given up port {number}, which its compose file still names"
-    ))
+    let mut closed = &before.all() - &listening.all();
+    closed.retain(|port| owed.routes.named.contains(port));
+    let message = if let Some((number, _)) = (&closed & &given_up).first() {
+        format!(
+            "this version of {name} has given up port {number}, which its compose file still names"
+        )
+    } else {
+        let (number, _) = *(&closed & &before.late()).first()?;
+        format!(
+            "{name} is healthy and does not listen on port {number}, which the old version may have \
+             opened on demand"
+        )
+    };
+    let advice = "if the port should be open, push a fix or roll back";
+    Some(Finding::Closed(Problem::setup(Cause::PortClosed, message, advice)))
 }

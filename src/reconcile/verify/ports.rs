@@ -5,7 +5,9 @@
 //! good release listened and which its own compose file still names. The sockets are read from
 //! `/proc`, and a container that renew cannot see there does not fail.
 //!
-//! It also owes a port to which its labels send Traefik in place of such a port.
+//! It also owes a port to which its labels send Traefik in place of such a port. A port that the
+//! release opened only after its own verification may open on demand, so a healthy container that
+//! serves on another port need not have it.
 
 use std::collections::BTreeSet;
 
@@ -58,8 +60,8 @@ impl OwedPorts {
     }
 
     /// The first owed port on which a container is seen not to listen. The exceptions that
-    /// `Version` describes are left out, and so is a shared port that a failed sibling may have
-    /// held.
+    /// `Version` describes are left out, and so are a port that may open on demand and a shared
+    /// port that a failed sibling may have held.
     pub fn first_missing(
         &self,
         clients: &Clients<'_>,
@@ -70,6 +72,9 @@ impl OwedPorts {
         let owed = self.of(container);
         let serves = !owed.is_disjoint(&open);
         let mut missing = &owed - &open;
+        if serves && container.is_healthy() {
+            missing = &missing - &before.late();
+        }
         // `before.own` has the ports that were certainly the container's own. The others were seen
         // in a shared network namespace, and may have been a sibling's.
         match &self.version {

@@ -136,7 +136,7 @@ pub fn inputs(resolved: &Resolved, spec: &StackSpec) -> String {
 const BYTES_MAX: u64 = 1 << 20;
 
 /// A text that changes with the content of a file. Empty if the file cannot be read.
-fn fingerprint(path: &Path) -> String {
+pub fn fingerprint(path: &Path) -> String {
     match (read_bounded(path, BYTES_MAX), Stamp::of(path)) {
         (Ok(content), _) => sha256(String::from_utf8_lossy(&content).as_bytes()),
         (Err(_), stamp @ Stamp::Present { size, .. }) if size > BYTES_MAX => stamp.key_text(),

@@ -148,7 +148,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
     ),
     (&["Network"], "it takes a network, as the histories have"),
     (&["Writer"], "it takes a second writer, as the histories of writers have"),
-    (&["Frozen", "Rename"], "they block as a refusal does"),
+    (&["Frozen", "Rename", "HostFile"], "they block as a refusal does"),
     (
         &["EmptyHeir"],
         "it takes a rename with an anonymous volume, as the histories of writers have",

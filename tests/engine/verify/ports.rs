@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::change::asking::events;
 use crate::support::{Sandbox, wait_for};
 
 const LISTENS: &str = "busybox httpd -p 80; busybox httpd -p 81";
@@ -149,4 +150,49 @@ fn a_healed_container_without_its_port_keeps_no_dependent_down() {
     std::fs::write(sandbox.host.join("data/deaf"), "").expect("a file");
     sandbox.renew(["sync", "--json"]).expect(2).shows(&["not_listening"]);
     sandbox.runs(&["client", "web"]);
+}
+
+const TWO_PORTS: &str =
+    "expose: [80, 81]\n    healthcheck: {test: [CMD, sh, -c, ':'], interval: 1s}";
+
+#[test]
+fn a_port_that_opens_on_demand_undoes_no_healthy_update() {
+    let Some(sandbox) = running("expose: [80]") else { return };
+    let push_version = |n: u32, port: u16| {
+        push(&sandbox, &format!("echo {n}; busybox httpd -p {port}"), TWO_PORTS);
+    };
+    push(&sandbox, "busybox httpd -p 80", "expose: [80]");
+    sandbox.renew(["sync"]).expect(0);
+    push_version(1, 80);
+    sandbox.renew(["sync"]).expect(0);
+    // A run in the probation sees the port, which is after the verification all the same.
+    sandbox.shell_in("web", "busybox httpd -p 81");
+    sandbox.renew(["sync"]).expect(0);
+    push_version(2, 81);
+    sandbox.renew(["sync", "--json"]).expect(2).shows(&["rolled_back", "listen on port 80"]);
+
+    sandbox.amend_config(|all| all["services"][0]["verify"]["timeout"] = json!("1m"));
+    sandbox.shell_in("web", "busybox httpd -p 81");
+    push_version(3, 80);
+    sandbox.renew(["sync", "--json"]).expect(0).shows(&["changed", "does not listen on port 81"]);
+    let notices = json!(events(&sandbox, "changed")).to_string();
+    assert!(notices.contains("web is healthy and does not listen on port 81"), "{notices}");
+
+    // A revert is no different.
+    sandbox.shell_in("web", "busybox httpd -p 81");
+    push_version(1, 80);
+    sandbox.renew(["sync", "--json"]).expect(0).shows(&["changed", "does not listen on port 81"]);
+}
+
+#[test]
+fn a_port_that_was_open_at_the_takeover_may_open_on_demand() {
+    let Some(sandbox) = Sandbox::open() else { return };
+    sandbox.publish_exposing("web:1", &[80, 81]);
+    push(&sandbox, "busybox httpd -p 80", TWO_PORTS);
+    sandbox.host_pull();
+    sandbox.compose(["up", "-d", "--wait"]);
+    sandbox.shell_in("web", "busybox httpd -p 81");
+    sandbox.renew(["sync"]).expect(0);
+    push(&sandbox, "echo 2; busybox httpd -p 80", TWO_PORTS);
+    sandbox.renew(["sync", "--json"]).expect(0).shows(&["changed", "does not listen on port 81"]);
 }

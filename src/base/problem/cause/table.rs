@@ -169,6 +169,8 @@ causes! {
         FileNotRestored = "file_not_restored" in Running: "Stop the container and restore the file as the message says. For a mere configuration, list it under `git_wins` in `x-renew`.";
         /// A rollback has given a file under [`git_wins`](rules/git.md#a-written-file-that-is-configuration) its earlier content, which lacks the settings made since.
         FileSetBack = "file_set_back" in Running: "Look at the saved commit that the message names, and make again the settings that you need.";
+        /// A new version stays although it does not listen on a port of the old one, which [is excused](rules/failures.md#a-version-that-never-listens).
+        PortClosed = "port_closed" in Running: "Nothing is needed if the port opens on demand. Otherwise push a fix, or run `renew rollback NAME`.";
         /// A [site](proxy.md) does not answer through this host's proxy, and is not known to have been lost by a change.
         SiteSilent = "site_silent" in Running: "Check its route, or list another address under `sites` in `x-renew`.";
         /// A site may answer although its app is dead, or [no site is known](proxy.md#see-which-sites-are-protected) behind a proxy.

@@ -52,6 +52,8 @@ pub enum Why {
     EmptyHeir(String),
     /// This compose service gets the same new image, and its container may hold a database.
     SharedImage(String),
+    /// A file on the host has dropped it, and nobody has accepted its removal.
+    HostFile,
     /// Somebody has put another version in the place of renew's own container.
     Repaired,
     /// A tool has stopped this compose service.
@@ -153,6 +155,9 @@ impl fmt::Display for Why {
             Why::EmptyHeir(name) => write!(out, "{name} is allowed to start without the old data"),
             Why::SharedImage(name) => {
                 write!(out, "{name}, which gets the same image, may be replaced")
+            }
+            Why::HostFile => {
+                write!(out, "the host's files run it again, or its removal is accepted")
             }
             Why::Repaired => write!(
                 out,

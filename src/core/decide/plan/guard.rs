@@ -10,6 +10,7 @@ mod unmounted;
 pub use refusal::{Refusal, RefusalKind};
 pub use refusals::{changed_topology, exposing, refusals};
 pub use refusals::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};
+pub use removal::dropped_by_host;
 pub use renamed::stay_as_one;
 
 use super::action::{Action, Reason, Step};

@@ -34,6 +34,7 @@ pub use build::mark_unbuilt;
 pub use dependents::{settle, together};
 pub use draft::{spared_orphans, wanted};
 pub use gist::{BACK, Gist, networks as networks_in_words};
+pub use guard::dropped_by_host;
 pub use guard::{
     Refusal, RefusalKind, changed_topology, exposing, keep_whole, keeps_back, refusals, stay_as_one,
 };

@@ -29,6 +29,8 @@ pub struct Desired {
     pub known_services: BTreeMap<String, BTreeSet<String>>,
     /// The compose services of renew's own containers whose profile is now off. They are orphans too.
     pub switched_off: BTreeSet<ServiceKey>,
+    /// The compose services that only a change on the host has dropped, each with that change in words.
+    pub dropped_by_host: BTreeMap<ServiceKey, String>,
     /// The treatment of orphans.
     pub orphans: Orphans,
     /// The permission for changes that belong to no declared compose service.

@@ -112,12 +112,31 @@ pub struct Listened {
     /// The names of those siblings' containers.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub siblings: BTreeSet<String>,
+    /// The ports that were open at the end of the version's verification, unless they are the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified: Option<InnerPorts>,
 }
 
 impl Listened {
     /// Its own and the shared ports.
     pub fn all(&self) -> InnerPorts {
         &self.own | &self.shared
+    }
+
+    /// The ports that were open at the end of the version's verification.
+    pub fn at_verification(&self) -> InnerPorts {
+        self.verified.clone().unwrap_or_else(|| self.all())
+    }
+
+    /// The ports that were opened only after that, perhaps on demand.
+    pub fn late(&self) -> InnerPorts {
+        &self.all() - &self.at_verification()
+    }
+
+    /// The same, for a version that had these `ports` open at the end of its verification.
+    #[must_use]
+    pub fn verified_with(self, ports: InnerPorts) -> Listened {
+        Listened { verified: (ports != self.all()).then_some(ports), ..self }
     }
 }
 

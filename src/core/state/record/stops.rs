@@ -87,3 +87,18 @@ impl Stop {
         format!("{names} {was} stopped on purpose more than an hour ago, and {is} still down")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::state::Record;
+
+    #[test]
+    fn the_last_look_is_part_of_the_first_format() {
+        let golden = include_str!("../../../../tests/golden/service-record-v1-look.json");
+        let record = Record::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+        assert!(record.stops()[0].was_failing);
+        assert_eq!(String::from_utf8(record.render()).unwrap(), golden);
+    }
+}

@@ -41,6 +41,7 @@ impl Standing {
             own_volumes: _,
             secrets: _,
             succession: _,
+            selection: _,
             extra_networks: _,
             left_networks: _,
             health_baseline: _,

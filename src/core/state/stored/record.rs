@@ -20,6 +20,7 @@ use crate::state::record::layer_search::SlowSearch;
 use crate::state::record::move_over::MoveOver;
 use crate::state::record::pending::{Pending, PendingChange, SharedTag, StackFiles};
 use crate::state::record::secret_values::RecordSecrets;
+use crate::state::record::selection::Selection;
 use crate::state::record::settings::StackSettings;
 use crate::state::record::sites::SitesBefore;
 use crate::state::record::stops::Look;
@@ -94,6 +95,8 @@ struct StoredRecord {
     order: Option<RollbackOrder>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     succession: Option<Succession>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    selection: Option<Selection>,
     #[serde(default, skip_serializing_if = "is_zero")]
     approvals: Approvals,
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -173,6 +176,7 @@ impl From<StoredRecord> for Record {
             hold: stored.hold,
             order: stored.order,
             succession: stored.succession,
+            selection: stored.selection,
             approvals: stored.approvals,
             pending: Pending {
                 changes: pending.changes,
@@ -228,6 +232,7 @@ impl From<Record> for StoredRecord {
             hold: record.hold,
             order: record.order,
             succession: record.succession,
+            selection: record.selection,
             approvals: record.approvals,
             pending: StoredPending {
                 changes: record.pending.changes,

@@ -37,7 +37,7 @@ use crate::run::backoff;
 use crate::run::change::{archive, extra_networks, ordered};
 use crate::run::comparison::Comparison;
 use crate::run::plan::Plan;
-use crate::run::ports::Ports;
+use crate::run::ports::{Finding, Ports};
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::snapshots::data_record;
 use crate::run::targets::consent;
@@ -52,6 +52,7 @@ use renew_core::decide::plan::{Action, ServiceKey, Step};
 use renew_core::state::containers::departed;
 use renew_core::state::{Probation, Record, releases};
 use renew_stacks::stack::builds::Sources;
+use renew_stacks::stack::selection;
 
 /// Builds and stores the record as it is after this run. An unchanged record causes no write.
 pub fn store(
@@ -95,7 +96,9 @@ pub fn store(
     {
         new.settings.released.clone_from(&new.settings.latest);
     }
-    report.notes.extend(note_ports(scope, plan, applied, &mut new));
+    note_ports(scope, plan, applied, &mut new, report);
+    new.selection =
+        selection::after_run(scope.configured, &target.stacks, &new, &scope.cx.target.id);
     // If the engine does not answer, the next run looks again.
     let noted =
         roles::note(scope, target.effective_stacks(), &observation.containers, old, &mut new);
@@ -214,19 +217,26 @@ fn log_left_down(scope: RunScope<'_>, old: &Record, new: &Record) {
     }
 }
 
-/// Enters the ports on which the containers listen into the `new` record, and returns notes on them
-/// for the report. If the engine does not answer, the next run tries again.
+/// Enters the ports on which the containers listen into the `new` record, and the findings on them
+/// into the `report`. If the engine does not answer, the next run tries again.
 fn note_ports(
     scope: RunScope<'_>,
     plan: &Plan,
     applied: &Applied,
     new: &mut Record,
-) -> Vec<String> {
+    report: &mut ServiceReport,
+) {
     let Plan { target, observation, .. } = plan;
-    let notes = Ports { scope, target, observation }.remember(new, &applied.initial_state.ports);
-    let notes = notes.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default();
-    notes.iter().for_each(|note| log::warn!("{}: {note}", scope.name()));
-    notes
+    let findings = Ports { scope, target, observation }.remember(new, &applied.initial_state.ports);
+    for finding in findings.inspect_err(|problem| log::debug!("{problem}")).unwrap_or_default() {
+        match finding {
+            Finding::Unseen(note) => {
+                log::warn!("{}: {note}", scope.name());
+                report.notes.push(note);
+            }
+            Finding::Closed(warning) => report.warn(warning),
+        }
+    }
 }
 
 /// Enters the changes that are left undone into the `new` record, and warns in the report if

@@ -15,7 +15,7 @@ use renew_base::problem::Problem;
 use renew_core::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{
-    Action, ContainerFact, Observed, ServiceKey, Shared, is_change, plan, ties,
+    Action, ContainerFact, Observed, ServiceKey, Shared, dropped_by_host, is_change, plan, ties,
 };
 use renew_core::state::Record;
 
@@ -66,6 +66,9 @@ impl Target {
         self.abandoned = abandoned::guard(&at, record, found_waits)?;
         if let Some(key) = repaired::own_compose_service(&at) {
             found_waits.add(Waiter::ComposeService(key), Why::Repaired);
+        }
+        for key in refused_removals(&at) {
+            found_waits.add(Waiter::ComposeService(key), Why::HostFile);
         }
         let still_spared = spared::review(&at, found_waits);
         // Add the waits for approval.
@@ -273,6 +276,19 @@ impl Target {
         }
         changing
     }
+}
+
+/// The compose services that a file on the host has dropped, and whose removal nobody has accepted.
+/// They stay in the release, and are healed from it.
+fn refused_removals(at: &Versions<'_>) -> Keys {
+    let Observation { record, observed, .. } = at.observation;
+    let mut refusals = dropped_by_host(at.desired, observed);
+    refusals.retain(|refusal| !record.accepted.contains(&refusal.fingerprint));
+    if refusals.is_empty() {
+        return Keys::new();
+    }
+    let is_refused = |action: &&Action| refusals.iter().any(|it| it.is_caused_by(action));
+    at.changes(observed).iter().filter(is_refused).map(Action::key).collect()
 }
 
 /// Names the tool or the person that keeps a compose service stopped.

@@ -4,6 +4,8 @@
 //! another's. And a container in a profile that is off is an orphan only if renew has deployed it:
 //! `docker compose --profile debug up -d` by hand starts one that is to stay.
 
+mod dropped_by_host;
+
 use super::other_services;
 use crate::observe::Observation;
 use crate::run::scope::RunScope;
@@ -19,6 +21,10 @@ pub fn learn(
     in_git: &mut Desired,
     fallback: Option<&mut Desired>,
 ) {
+    // A run observes several times, and this search may start compose.
+    if in_git.dropped_by_host.is_empty() {
+        in_git.dropped_by_host = dropped_by_host::find(scope, stacks, &observation.record);
+    }
     let is_inactive = |key: &&ServiceKey| {
         let mut own = stacks.list.iter().filter(|stack| stack.project() == key.project);
         !stacks.declares_in(key) && own.any(|stack| stack.resolved.services.contains(&key.service))

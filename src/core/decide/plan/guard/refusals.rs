@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::refusal::{MOVE_DATA, Refusal, RefusalKind};
-use super::removal::{removal, scaled_to_zero};
+use super::removal::{dropped_by_host, removal, scaled_to_zero};
 use super::renamed::renamed_project;
 use super::unmounted::unmounted_databases;
 use crate::decide::plan::Resource;
@@ -21,6 +21,7 @@ pub fn refusals(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<
         found.extend(renamed_project(renamed, desired, memory, observed));
     }
     found.extend(desired.leaving.iter().flat_map(|leaving| removal(leaving, observed)));
+    found.extend(dropped_by_host(desired, observed));
     for stack in &desired.stacks {
         add_files_elsewhere(&mut found, stack, desired, memory, observed);
         found.extend(moved_mounts(stack, memory, observed));

@@ -6,7 +6,7 @@ use super::refusal::{Refusal, RefusalKind};
 use crate::decide::plan::key::ServiceKey;
 use crate::decide::plan::leaving::Leaving;
 use crate::decide::plan::memory::Memory;
-use crate::decide::plan::types::{DesiredStack, Observed};
+use crate::decide::plan::types::{Desired, DesiredStack, Observed};
 
 /// The refusals of a removal. Each covers a whole project, so that none goes in part.
 pub fn removal(leaving: &Leaving, observed: &Observed) -> Vec<Refusal> {
@@ -44,6 +44,31 @@ pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed
             description: format!("{name} would have no container: {volume}"),
             way_out: "revert the commit; or if that data is not needed".to_owned(),
             fingerprint: format!("removal {}/{name}: scale 0", stack.project),
+        });
+    }
+    found
+}
+
+/// The refusals to remove containers that neither git nor the configuration has dropped.
+pub fn dropped_by_host(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
+    let mut found = Vec::new();
+    for (key, change) in &desired.dropped_by_host {
+        if observed.containers_of(key).next().is_none() {
+            continue;
+        }
+        let ServiceKey { project, service: name } = key;
+        let effect = match desired.switched_off.contains(key) {
+            true => format!("the profile of {name} is off"),
+            false => format!("compose no longer runs {name}"),
+        };
+        found.push(Refusal {
+            kind: RefusalKind::Removal,
+            project: project.clone(),
+            services: BTreeSet::from([name.clone()]),
+            topology: None,
+            description: format!("{effect} because of this host, and not of git: {change}"),
+            way_out: "restore the file; or if the container is to be removed".to_owned(),
+            fingerprint: format!("removal {project}/{name}: dropped by the host"),
         });
     }
     found

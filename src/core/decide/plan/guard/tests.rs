@@ -41,6 +41,23 @@ fn from_to(from: MountSource, to: Option<MountSource>) -> String {
 }
 
 #[test]
+fn what_only_the_host_has_dropped_stays_until_that_is_accepted() {
+    let fingerprint = "removal p/s: dropped by the host";
+    for (dropped, accepted, expected) in [
+        ("other", "", "remove config"),
+        ("s", "", "none refused"),
+        ("s", fingerprint, "remove config"),
+    ] {
+        let decided = decide(|w| {
+            w.service().replicas = 0;
+            w.desired.dropped_by_host.insert(ServiceKey::new("p", dropped), String::new());
+            w.memory.accepted.insert(accepted.to_owned());
+        });
+        assert_eq!(decided, expected, "{dropped} {accepted}");
+    }
+}
+
+#[test]
 fn data_stays_where_it_is() {
     let bind = |path: &str| MountSource::Bind(path.into());
     for (from, to, expected) in [
