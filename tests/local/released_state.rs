@@ -70,6 +70,8 @@ fn written_back(state: &StateDir, name: &str, text: &str) -> serde_json::Result<
         ("arrivals", _) => through::<arrivals::File>(text),
         // Only compose reads these.
         ("models", _) => through::<Value>(text),
+        // This is a plain path, which has no key to lose.
+        ("", "tree") => line(Some(text.trim().to_owned())),
         ("", "entries.json") => through::<known_services::File>(text),
         ("", "folders.json") => through::<catalogue::File>(text),
         ("", "said.json") => through::<Said>(text),
