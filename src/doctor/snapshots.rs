@@ -41,7 +41,8 @@ pub(super) fn check(Host { config, .. }: Host<'_>) -> Vec<Finding> {
 }
 
 /// Says what a snapshot of a stack has, as a list that `snapshot` would take, and what it lacks.
-pub(super) fn of_cover(Cover { project, copied, left_out, unlisted }: &Cover) -> Finding {
+pub(super) fn of_cover(cover: &Cover) -> Finding {
+    let Cover { project, copied, left_out, is_partial, unlisted } = cover;
     let entries: Vec<String> = copied.iter().map(|entry| format!("{entry:?}")).collect();
     let mut message = match copied.is_empty() {
         true => format!("{project}: nothing is copied"),
@@ -50,7 +51,7 @@ pub(super) fn of_cover(Cover { project, copied, left_out, unlisted }: &Cover) ->
     if !left_out.is_empty() {
         message += &format!("; left out: {}", left_out.join("; "));
     }
-    if !left_out.is_empty() && !copied.is_empty() {
+    if *is_partial && !copied.is_empty() {
         message += "; so data that belongs with that goes back only by your command";
     }
     if !unlisted.is_empty() {

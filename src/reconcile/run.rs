@@ -52,7 +52,7 @@ use admit::search_wait::{SearchWait, WaitPlace};
 use admit::{handover, proxy_turn};
 use applied::Applied;
 use change::todo::Todo;
-use change::{host_files, restarts};
+use change::{host_files, restarts, stale_readers};
 use finish::{outcome, summary};
 use images::meanwhile::Meanwhile;
 use images::old_images;
@@ -175,6 +175,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             // Start what is still down because of a snapshot, such as the clients of a database.
             restarts::apply(pending_starts, scope, plan, record, applied, report)?;
             restarts::start_unreached(scope, plan, record, applied)?;
+            stale_readers::restart(scope, record, report);
             Stage::CleanUp(Ok(outcome::record(scope, plan, record, applied, report)?))
         }
         // 16. Clean up

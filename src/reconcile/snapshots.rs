@@ -16,6 +16,7 @@
 //! - `activity` logs what the owners and clients do afterwards, and `traffic` and `neighbours` see who else
 //!   could write, since a restore would undo those writes.
 //! - `restore` exchanges the folders, and `git_repositories` tells whether that may move the branch.
+//!   `postgres` finds the databases that a restore would split, or whose unlogged tables it would empty.
 //!
 //! Data that a person has moved to another place is the subject of `reconcile::moved_data`.
 
@@ -31,6 +32,7 @@ pub mod neighbours;
 pub mod obstacles;
 pub mod outside;
 pub mod places;
+pub mod postgres;
 pub mod quota;
 pub mod restore;
 pub mod traffic;

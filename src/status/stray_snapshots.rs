@@ -1,4 +1,5 @@
-//! Warns of snapshots and set-aside data that have no service, or that a build would take in.
+//! Warns of snapshots and set-aside data that have no service, that a build would take in, or that a
+//! container reads.
 
 use super::condition_words::ConditionWords;
 use renew_base::problem::Cause;
@@ -32,6 +33,19 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<ConditionWords> 
                 resolution,
             ));
         }
+    }
+    warnings
+}
+
+/// Warns of each container that a restore has left on the replaced data.
+pub(super) fn stale_readers(name: &str, record: &Record) -> Vec<ConditionWords> {
+    let mut warnings = Vec::new();
+    for reader in record.data.stale_readers.values() {
+        let container = record.hide_secrets(&reader.name);
+        let message = format!("{container} still reads the data that a restore has replaced");
+        let resolution = format!("`docker restart {container}` gives it the restored data");
+        let reason = Cause::StaleReader.key();
+        warnings.push(ConditionWords::new(Some(name), reason, message, resolution));
     }
     warnings
 }

@@ -116,6 +116,7 @@ mod data {
     pub mod shop;
     pub mod store;
     pub mod truthful;
+    mod whole;
     pub mod writers;
 }
 mod data_guards {

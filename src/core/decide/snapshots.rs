@@ -5,6 +5,7 @@
 //! of it.
 
 pub mod databases;
+pub mod extent;
 #[cfg(test)]
 mod tests;
 pub mod writers;
@@ -156,6 +157,11 @@ impl DataTies {
             places: members.iter().flat_map(|key| self.members[key].writes.clone()).collect(),
             members,
         }
+    }
+
+    /// The places that a compose service can write.
+    pub fn writes(&self, key: &ServiceKey) -> BTreeSet<PathBuf> {
+        self.get(key).map(|member| member.writes.clone()).unwrap_or_default()
     }
 
     /// The owners of some `places`.

@@ -71,6 +71,17 @@ pub struct DataRecord {
     /// Build contexts, each with a folder of copies that lies in it.
     #[serde(skip_serializing_if = "is_zero")]
     pub contexts: BTreeSet<(PathBuf, PathBuf)>,
+    /// The containers that still see a folder which a restore has replaced, by their ids.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub stale_readers: BTreeMap<String, StaleReader>,
+}
+
+/// A container that ran through a restore. It keeps the folder that was in place at its start.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StaleReader {
+    pub name: String,
+    /// The time of that start. Another one shows that it has been restarted.
+    pub started_at: Option<DateTime<Utc>>,
 }
 
 /// A folder beside the data: its snapshot, or after a restore the data that was replaced.
@@ -111,6 +122,9 @@ pub struct DataCopy {
     /// True if renew has left some of that out, and not a person's list. It never goes back by itself then.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub is_partial: bool,
+    /// The folders that renew has left out, and that were empty. Each makes it partial once it has content.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub empty_left_out: BTreeSet<PathBuf>,
     /// True if it was taken without a setting, while containers ran.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub is_live: bool,
@@ -234,6 +248,11 @@ impl DataCopy {
             folders::inode(&self.path).filter(|_| folders::is_beside(&self.path, &self.place))?;
         (self.inode == Some(inode) || self.set_aside_at().is_some())
             .then(|| (self.path.clone(), inode))
+    }
+
+    /// Returns true if renew has left out data that belongs with it, apart from folders that are still empty.
+    pub fn lacks_data(&self) -> bool {
+        self.is_partial || !self.empty_left_out.iter().all(|folder| folders::is_empty(folder))
     }
 
     /// Returns true if it has taken the place of the data.

@@ -13,8 +13,12 @@ use crate::verify::Watch;
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::compose::Launch;
-use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::engine::{Container, Engine, State};
 use renew_clients::wait::Resumable;
+
+/// The longest wait for the stop of a container whose grace period renew does not know. The engine goes
+/// on with the restart after it.
+const READER_PATIENCE: Duration = Duration::from_mins(2);
 
 /// Takes one `poll` of a watch, and then cuts restart delays short. A crashed container is started
 /// at once if its neighbours are ready or its time has run out, because the cause of its crashes
@@ -57,4 +61,12 @@ pub fn dependent(
         launcher.launch(container, Launch::Restart(grace))?;
     }
     Ok(is_stale)
+}
+
+/// Restarts a container of another stack, so that it mounts the folder that a restore has put in place.
+///
+/// # Errors
+/// Fails if the engine refuses or does not answer.
+pub fn reader(engine: &Engine, container: &Container) -> Result<(), Problem> {
+    Ok(engine.restart_with_own_grace(&container.id, READER_PATIENCE)?)
 }

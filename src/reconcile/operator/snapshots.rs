@@ -13,7 +13,7 @@ use super::{
     begun_order, find_release, has_gone_back, lock_service, order_for, refuse_beside_order,
     store_order,
 };
-use crate::snapshots::obstacles::check_users;
+use crate::snapshots::obstacles::to_restore;
 use crate::snapshots::users::Users;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::folders;
@@ -71,7 +71,7 @@ pub fn rollback_with_data(
         let resolution = format!("{advice}; without --with-data the data stays as it is");
         return Err(Problem::setup(Cause::NoSnapshot, message, resolution));
     };
-    check_writers(clients, config, name, &record, &parts)?;
+    check_restore(clients, config, name, &record, &parts)?;
     store_order(&state, &lock, record, RollbackOrder { copies, ..order_for(&release, now) })?;
     Ok((release, parts))
 }
@@ -144,7 +144,7 @@ pub fn restore(
     let copies = choices(&parts).ok_or_else(|| no_copy(name, wanted))?;
     let release = release_for(&record, &Vec::from_iter(&parts), &releases::load(&state, name))
         .map_err(|copy| not_mounted(name, copy))?;
-    check_writers(clients, config, name, &record, &parts)?;
+    check_restore(clients, config, name, &record, &parts)?;
     let mut order = RollbackOrder { copies, ..order_for(&release, now) };
     // If only the data changes, the service gets no new hold, and keeps one that it has.
     // Without a hold, the next run would take away the secrets that the data needs.
@@ -182,9 +182,9 @@ fn not_mounted(name: &str, copy: &DataCopy) -> Problem {
     Problem::setup(Cause::NoSnapshot, message, resolution)
 }
 
-/// Fails if renew could not keep every container from writing the data. The run would refuse the
-/// order for as long as that lasts, so the person is told at once.
-fn check_writers(
+/// Fails if renew could not keep every container from writing the data, or would restore half of a
+/// database. The run would refuse the order for as long as that lasts, so the person is told at once.
+fn check_restore(
     clients: &Clients<'_>,
     config: &Config,
     name: &str,
@@ -195,9 +195,9 @@ fn check_writers(
     let users = Users::of(clients.engine()?, &places, |key| {
         record.service(key).is_some() || record.attempt(key).is_some()
     })?;
-    check_users(config.service_here(name)?, &users).map_err(|(why, resolution)| {
-        Problem::setup(Cause::RestoreFailed, format!("the data cannot go back: {why}"), resolution)
-    })
+    let obstacle = to_restore(clients.engine()?, config.service_here(name)?, &users, &places)?;
+    let Some((why, resolution)) = obstacle else { return Ok(()) };
+    Err(Problem::setup(Cause::RestoreFailed, format!("the data cannot go back: {why}"), resolution))
 }
 
 /// Deletes and returns the `wanted` snapshot or set-aside data of a service, by default all data

@@ -39,6 +39,7 @@ pub mod overlap;
 pub mod restarts;
 pub mod restore;
 pub mod snapshot;
+pub mod stale_readers;
 mod tags;
 pub mod todo;
 

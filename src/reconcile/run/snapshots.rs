@@ -5,6 +5,7 @@
 //! record. After a failure, `data_rollback` decides whether it may be restored, with facts from
 //! `activity` and `since_snapshot`, and `late_check` asks again at the stop. `data_record` keeps the list of
 //! snapshots in the service's state file up to date, and `data_report` says what became of the data.
+//! `restore_extent` chooses the parts that are restored.
 
 pub mod activity;
 pub mod data_record;
@@ -13,5 +14,6 @@ pub mod data_rollback;
 pub mod entries;
 pub mod forecast;
 pub mod late_check;
+pub mod restore_extent;
 pub mod since_snapshot;
 pub mod snapshot_need;

@@ -49,6 +49,7 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         is_spare: false,
         left_out: [].into(),
         is_partial: false,
+        empty_left_out: [].into(),
         is_live: false,
         old_versions: [].into(),
     }

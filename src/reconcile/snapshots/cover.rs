@@ -16,6 +16,8 @@ pub struct Cover {
     pub copied: Vec<String>,
     /// The reasons for which `snapshot: true` leaves other data out.
     pub left_out: Vec<String>,
+    /// True if some of that data is not empty.
+    pub is_partial: bool,
     /// The data that a list does not name.
     pub unlisted: Vec<String>,
 }
@@ -43,6 +45,7 @@ pub fn of(scanner: &DataScanner<'_>) -> Result<Vec<Cover>, Problem> {
         all.push(Cover {
             project: model.project().to_owned(),
             copied: of_stack.values().map(|it| entry_of(&it.data, model, &folder)).collect(),
+            is_partial: scan.left_out.keys().any(|folder| scan.lacks(folder)),
             left_out: scan.left_out.into_values().collect(),
             unlisted: uncopied.into_keys().collect(),
         });

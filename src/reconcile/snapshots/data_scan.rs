@@ -17,9 +17,8 @@ use super::{candidates, impossible, places, why_impossible};
 use crate::context::Context;
 use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem};
-use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::folders;
-use renew_base::sys::disk::folders::Limit;
+use renew_base::sys::disk::folders::{Limit, is_empty};
 use renew_base::sys::disk::fs::free_bytes;
 use renew_base::text::size::bytes;
 use renew_clients::connections::Clients;
@@ -68,6 +67,8 @@ pub struct DataScan {
     pub parts: Vec<Part>,
     /// The data that `snapshot: true` leaves out, by its folders, each with the reason.
     pub left_out: BTreeMap<PathBuf, String>,
+    /// Those of these folders that have nothing in them.
+    pub empty_left_out: BTreeSet<PathBuf>,
     /// The paths of the spare snapshots (those that have outlasted `keep_releases`) that have to be
     /// deleted to make room.
     pub in_the_way: BTreeSet<PathBuf>,
@@ -110,10 +111,6 @@ impl Part {
 /// Returns true if all `listed` folders were found by renew, and have nothing in them.
 pub fn are_all_empty(listed: &Listed) -> bool {
     listed.iter().all(|(folder, wanted)| wanted.origin == Origin::Found && is_empty(folder))
-}
-
-fn is_empty(folder: &Path) -> bool {
-    Files::OWN.list(folder).is_ok_and(|entries| entries.is_empty())
 }
 
 /// Lists the containers that mount the `listed` data, and perhaps others.
@@ -276,6 +273,7 @@ impl DataScanner<'_> {
                 }
             }
         }
+        scan.empty_left_out = scan.left_out.keys().filter(|it| is_empty(it)).cloned().collect();
         Ok(scan)
     }
 
@@ -406,6 +404,11 @@ impl DataScanner<'_> {
 }
 
 impl DataScan {
+    /// Returns true if a folder is left out, and has something in it.
+    pub fn lacks(&self, folder: &Path) -> bool {
+        self.left_out.contains_key(folder) && !self.empty_left_out.contains(folder)
+    }
+
     /// Notes an obstacle to the data in a folder, and passes any other problem on.
     fn leave_out(&mut self, folder: &Path, problem: Problem) -> Result<(), Problem> {
         let why = why_impossible(&problem).map(str::to_owned).ok_or(problem)?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use super::users::Users;
-use super::{impossible, places};
+use super::{impossible, places, postgres};
 use crate::context::Context;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::folders;
@@ -19,7 +19,7 @@ use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::path::follow_links;
 use renew_base::sys::disk::temp::TempDir;
 use renew_base::sys::disk::trust::temp_dir;
-use renew_clients::docker::engine::{Container, State};
+use renew_clients::docker::engine::{Container, Engine, State};
 use renew_clients::docker::own_container::require_exchange;
 use renew_clients::git::EntryKind;
 use renew_clients::git::objects::tree;
@@ -203,6 +203,23 @@ impl Obstacles<'_> {
             ))
         })
     }
+}
+
+/// Finds an obstacle to the restore of some `places` among their `users`, with its resolution.
+///
+/// # Errors
+/// Fails if the engine does not answer.
+pub fn to_restore(
+    engine: &Engine,
+    service: &Service,
+    users: &Users,
+    places: &[&Path],
+) -> Result<Option<(String, &'static str)>, Problem> {
+    if let Err(obstacle) = check_users(service, users) {
+        return Ok(Some(obstacle));
+    }
+    let resolution = "restore a backup; for later changes, list both in snapshot";
+    Ok(postgres::split_by(engine, &users.own, places)?.map(|why| (why, resolution)))
 }
 
 /// Checks that renew can keep everybody from writing.

@@ -14,9 +14,11 @@ use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::folders;
 use renew_clients::connections::Clients;
 use renew_clients::docker::own_container::require_exchange;
+use renew_core::state::snapshots::StaleReader;
 use renew_core::state::{CopyStage, DataCopy, Record};
 
-/// Carries out the restore that a stored record orders, and notes the data as set aside.
+/// Carries out the restore that a stored record orders, and notes the data as set aside, with the
+/// containers that still read it.
 ///
 /// # Errors
 /// Fails if a container cannot be removed, another one can write the data, or an exchange fails.
@@ -56,6 +58,14 @@ pub fn finish(clients: &Clients<'_>, service: &str, record: &mut Record) -> Resu
                 "look at that disk; the next run goes on".to_owned(),
             )
         })?;
+    }
+    // The containers of the service are gone, so those that still mount the data are of others.
+    let engine = clients.engine()?;
+    for container in Users::running_in(engine, &places)? {
+        if let Some(seen) = engine.inspect(&container.id)? {
+            let reader = StaleReader { name: container.name, started_at: seen.started_at };
+            record.data.stale_readers.insert(container.id.0, reader);
+        }
     }
     // Each folder that was restored from holds the replaced data after the exchange.
     for copy in record.data.copies.iter_mut().filter(|copy| copy.stage == CopyStage::Restoring) {

@@ -47,11 +47,15 @@ fn discard_takes_one_copy_and_refuses_one_that_a_container_reads() {
     let reader = sandbox.fill("SANDBOX-reader");
     sandbox.docker(["run", "-d", "--network=none", "--name", &reader, "-v", &mount, &image]);
     push(&sandbox, "bad", "");
-    sync(&sandbox, 2, "rolled_back").shows(&[&format!("docker restart {reader}")]);
+    // renew restarts no reader that is paused.
+    sandbox.docker(["pause", &reader]);
+    sync(&sandbox, 2, "rolled_back");
+    sandbox.renew(["status"]).shows(&[&format!("docker restart {reader}")]);
     sandbox.renew(["discard", "app", "--json"]).expect(1).shows(&[&reader]);
     write(&sandbox, "row");
     sandbox.renew(["retry", "app"]).expect(2);
-    sandbox.docker(["restart", &reader]);
+    sandbox.docker(["unpause", &reader]);
+    sandbox.renew(["sync"]).expect(2);
     assert_copies(&sandbox, "set_aside", &["1 bad", "1 bad row"]);
     sandbox.renew(["discard", "app", "--copy", "none"]).expect(1);
     sandbox

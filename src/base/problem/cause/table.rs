@@ -385,6 +385,8 @@ causes! {
         NoSnapshot = "no_snapshot" in Rollback: "`renew why NAME` lists the others. Without `--with-data` the data stays.";
         /// A container or an unfinished restore uses the copy that `renew discard` was to delete.
         CopyInUse = "copy_in_use" in Rollback: "Restart the named container, or let the restore finish.";
+        /// A container of another stack still reads the data that a restore has replaced, and [renew has not restarted it](rules/snapshots.md#readers-in-other-stacks).
+        StaleReader = "stale_reader" in Rollback: "Run `docker restart` for it.";
         /// A build by hand would take copies of data into its image.
         CopyInContext = "copy_in_context" in Rollback: "Add `**/.renew-data` to `.dockerignore`.";
         /// A container did not stop in time for a snapshot or a restore, and was killed.

@@ -2,7 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "works on folders that belong to containers")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -79,6 +79,47 @@ pub fn has_only(path: &Path, is_known: &impl Fn(&Path) -> bool) -> bool {
     fs::read_dir(path).is_ok_and(|mut entries| {
         entries.all(|entry| entry.is_ok_and(|entry| has_only(&entry.path(), is_known)))
     })
+}
+
+/// The result of a [`search`].
+pub struct Found {
+    pub paths: Vec<PathBuf>,
+    /// False if a part could not be read, or there were too many entries.
+    pub is_complete: bool,
+}
+
+/// Finds the wanted paths among the first so many entries below a folder, level by level.
+pub fn search(folder: &Path, entries_max: usize, is_wanted: impl Fn(&Path) -> bool) -> Found {
+    let mut found = Found { paths: Vec::new(), is_complete: true };
+    let mut unread = VecDeque::from([folder.to_path_buf()]);
+    let mut n_entries = 0;
+    while let Some(folder) = unread.pop_front() {
+        let listing = if_there(fs::read_dir(folder));
+        found.is_complete &= listing.is_ok();
+        for entry in listing.into_iter().flatten().flatten() {
+            n_entries += 1;
+            if n_entries > entries_max {
+                return Found { is_complete: false, ..found };
+            }
+            let Ok(entry) = entry else {
+                found.is_complete = false;
+                break;
+            };
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                unread.push_back(entry.path());
+            } else if is_wanted(&entry.path()) {
+                found.paths.push(entry.path());
+            }
+        }
+    }
+    found
+}
+
+/// Returns true for a folder of the host that is seen to have nothing in it.
+pub fn is_empty(folder: &Path) -> bool {
+    folder.is_absolute()
+        && container::sees(folder)
+        && fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_none())
 }
 
 /// The part of [`size`] that a copy takes on a file system with reflinks. btrfs makes none between

@@ -270,6 +270,19 @@ impl Engine {
         self.post(id, &format!("restart?t={}", grace.as_secs()), grace)
     }
 
+    /// Like [`Engine::restart`] with the grace period that the container was created with. Waits for at
+    /// most `patience`.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn restart_with_own_grace(
+        &self,
+        id: &ContainerId,
+        patience: Duration,
+    ) -> Result<(), EngineError> {
+        self.post(id, "restart", patience)
+    }
+
     /// Removes a container that is not running, but not its volumes.
     ///
     /// # Errors

@@ -221,6 +221,10 @@ pub enum Stays {
     OnlyAdditions,
     /// It is as its live snapshot has it.
     Untouched,
+    /// An unchanged owner has changed files in one place, and only new files in another.
+    Inseparable,
+    /// Its live snapshot has unlogged tables of PostgreSQL.
+    UnloggedTables,
 }
 
 /// Something that would be out of step with some data if that went back.
@@ -264,6 +268,12 @@ impl fmt::Display for Stays {
             Stays::Writer(writer) => writer.fmt(f),
             Stays::OnlyAdditions => f.write_str("files were only added"),
             Stays::Untouched => f.write_str("nothing has changed it"),
+            Stays::Inseparable => {
+                f.write_str("renew cannot tell whether the new files belong to the changed ones")
+            }
+            Stays::UnloggedTables => {
+                f.write_str("a restore would empty PostgreSQL's unlogged tables")
+            }
         }
     }
 }

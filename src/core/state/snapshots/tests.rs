@@ -20,6 +20,7 @@ fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataCopy {
         is_spare: false,
         left_out: [].into(),
         is_partial: false,
+        empty_left_out: [].into(),
         is_live: false,
         old_versions: [].into(),
     }

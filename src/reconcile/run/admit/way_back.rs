@@ -19,7 +19,7 @@ use crate::run::scope::RunScope;
 use crate::run::snapshots::late_check::{self, LateCheck};
 use crate::run::targets::files::written_files;
 use crate::snapshots::members::is_of_release;
-use crate::snapshots::obstacles::check_users;
+use crate::snapshots::obstacles::to_restore;
 use crate::snapshots::users::Users;
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::text::list::join_first;
@@ -248,7 +248,9 @@ impl RestorePlan {
                 "put it back",
             );
         }
-        if let Err((why, resolution)) = check_users(scope.service, &self.users) {
+        let places = Vec::from_iter(self.places.iter().map(PathBuf::as_path));
+        let engine = scope.cx.clients.engine()?;
+        if let Some((why, resolution)) = to_restore(engine, scope.service, &self.users, &places)? {
             return refuse(why, resolution);
         }
         // A one-shot of the release that is still running is not interrupted.

@@ -7,27 +7,28 @@
 //! the data (the compose services that mount it writable) and their clients, and exchanges the data
 //! with the snapshot. The record is stored first, so the run after a kill finishes the exchange.
 
-use std::path::Path;
-
 use super::{extra_networks, ordered};
 use crate::apply::vacate;
 use crate::moved_data::moves;
 use crate::report::ServiceReport;
-use crate::run::admit::way_back::RestorePlan;
+use crate::run::admit::way_back::{RestorePlan, due};
 use crate::run::applied::{Applied, DataStop};
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::snapshots::data_record;
 use crate::snapshots::members::{Members, is_of_release};
 use crate::snapshots::places::Places;
-use crate::snapshots::users::Users;
-use crate::snapshots::{candidates, git_repositories};
+use crate::snapshots::{candidates, git_repositories, postgres};
 use renew_base::problem::Problem;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::state::repository::commits;
 use renew_core::state::{CopyStage, OrderStage, Record, SecretValues};
 use renew_stacks::model::storage::data::{mounted_by, written_at, written_by};
 use renew_stacks::source::target::position;
+
+/// The note on the restore of a live snapshot that has unlogged tables.
+const UNLOGGED_TABLES: &str = "PostgreSQL empties its unlogged tables when it recovers from this \
+    snapshot; their rows are in the data that is set aside";
 
 /// Stores a pending order as begun, if it restores no data.
 pub fn without_data(
@@ -123,6 +124,9 @@ pub fn with_data(
     {
         commits::note_restore(&cx.state, &tip.id, scope.name())?;
     }
+    if postgres::loses_unlogged_tables(due(record)) {
+        report.notes.push(UNLOGGED_TABLES.to_owned());
+    }
     let mut new_record = record.clone();
     enter_copies(&restore_plan, &plan.members(scope)?, &mut new_record);
     enter_containers(&restore_plan, plan, &mut new_record);
@@ -134,12 +138,6 @@ pub fn with_data(
     }
     // This exchanges the data with the snapshot, by the same path as in the run after a kill.
     data_record::resume(scope, record)?;
-    let paths: Vec<&Path> = restore_plan.places.iter().map(AsRef::as_ref).collect();
-    for Container { name, .. } in Users::running_in(cx.clients.engine()?, &paths)? {
-        report.notes.push(format!(
-            "{name} still reads the replaced data; `docker restart {name}` gives it the restored"
-        ));
-    }
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::snapshots::members::new_containers;
 use crate::snapshots::places::contexts_with_copies;
-use crate::snapshots::{announce_deletion, delete_unused, quota, restore};
+use crate::snapshots::{announce_deletion, delete_unused, postgres, quota, restore};
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::container;
 use renew_base::sys::disk::folders;
@@ -138,12 +138,15 @@ pub fn settle(scope: RunScope<'_>, plan: &Plan, applied: &Applied, new: &mut Rec
 
 /// Makes the snapshots that were kept as a last resort due for a restore. This is for an explicit
 /// `on_failure: "rollback"` whose old version has failed on the present data. Returns false if
-/// there is no such snapshot.
+/// there is no such snapshot, or only a person may restore it.
 pub fn use_last_resort(record: &mut Record) -> bool {
-    record.data.due = std::mem::take(&mut record.data.last_resort);
-    if record.data.due.is_empty() {
+    let chosen = std::mem::take(&mut record.data.last_resort);
+    let copies = record.data.copies.iter().filter(|copy| chosen.contains_key(&copy.path));
+    if chosen.is_empty() || postgres::loses_unlogged_tables(copies) {
+        record.data.due.clear();
         return false;
     }
+    record.data.due = chosen;
     record.data.held.clear();
     true
 }

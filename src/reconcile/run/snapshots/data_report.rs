@@ -12,6 +12,7 @@ use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::snapshots::candidates::name_of;
 use crate::snapshots::outside::Outside;
+use crate::snapshots::postgres;
 use renew_base::problem::{Blame, Cause, Problem};
 use renew_base::sys::disk::folders::is_missing;
 use renew_base::text::list::join_first;
@@ -87,9 +88,10 @@ fn tell_of_newer_data(
     }
     let names = join_first(&Vec::from_iter(copies.iter().map(|it| it.of.clone())), ", ");
     let message = format!(
-        "the old version runs on {names}, which the newer one may have written; `renew rollback {} --to {} --with-data` {REPLACES} its snapshot",
+        "the old version runs on {names}, which the newer one may have written; `renew rollback {} --to {} --with-data` {REPLACES} its snapshot{}",
         scope.name(),
-        release.id
+        release.id,
+        postgres::caveat(copies)
     );
     report.warn(Problem::engine(Cause::DataStays, message, "check the data"));
 }
@@ -107,8 +109,10 @@ fn tell_that_data_stays(
     let offer = way_back(scope.name(), record, &failed).map(|(copy, command)| {
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
         let parts = record.data.copies.iter().filter(|it| it.is_beside(copy));
+        let caveat = postgres::caveat(parts.clone());
         let lacks = DataCopy::left_out_of(parts).map(|names| format!(", which lacks {names}"));
-        format!("`{command}` {REPLACES} the snapshot of {taken}{}", lacks.unwrap_or_default())
+        let lacks = lacks.unwrap_or_default();
+        format!("`{command}` {REPLACES} the snapshot of {taken}{lacks}{caveat}")
     });
     if let Some((error, offer)) = report.error.as_mut().zip(offer.as_ref()) {
         error.resolution = format!("{}; {offer}", error.resolution);

@@ -12,7 +12,7 @@ use std::path::Path;
 use chrono::{DateTime, Utc};
 
 use super::snapshot_need::outside_tie;
-use super::{activity, since_snapshot};
+use super::{activity, restore_extent, since_snapshot};
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::run::skipped_rollback::hindrance;
@@ -20,7 +20,6 @@ use crate::run::targets::unmounted::has_database;
 use crate::snapshots::members::is_of_release;
 use crate::snapshots::users::Users;
 use renew_base::problem::Problem;
-use renew_base::sys::disk::mirror::{Divergence, divergence};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::snapshots::writers::{
@@ -106,7 +105,7 @@ pub fn find(
     // writer but the failed version can be ruled out, and that version has served nobody.
     let mut verdict = if let Some(tie) = tie_of(scope, plan, &group, &fresh)? {
         Err(Stays::Tied(tie))
-    } else if fresh.iter().any(|copy| copy.is_partial) {
+    } else if fresh.iter().any(|copy| copy.lacks_data()) {
         Err(Stays::Partial)
     } else if was_paused(scope, snapshot_at)? {
         Err(Stays::Paused)
@@ -116,9 +115,12 @@ pub fn find(
         Err(Stays::Stopped(key.clone()))
     } else {
         let since = since_snapshot::observe(scope, plan, &group, ran, snapshot_at)?;
-        let silences = ties.rule_out_writers(&since).map_err(Stays::Writer);
-        silences.and_then(|it| keep_changed(&fresh, &mut copies).map(|()| it))
+        ties.rule_out_writers(&since).map_err(Stays::Writer)
     };
+    if verdict.is_ok() {
+        let why = restore_extent::narrow(scope, plan, &ties, change.changed, &fresh, &mut copies)?;
+        verdict = why.map_or(verdict, Err);
+    }
     fresh.retain(|copy| copies.contains_key(&copy.path));
     if verdict.is_ok() {
         let watched = activity::observe(scope, record, &ties, &fresh)?;
@@ -171,27 +173,6 @@ fn with_own_database(
         }
     }
     Ok(None)
-}
-
-/// Drops the `chosen` parts of a live snapshot whose files are all as they were. Such data can only
-/// have gained files, such as new scans in an inbox, which a restore would take away for nothing.
-///
-/// # Errors
-/// Fails with the reason why the data stays if no part is left.
-fn keep_changed(fresh: &[&DataCopy], chosen: &mut ChosenSnapshots) -> Result<(), Stays> {
-    let mut worst = Divergence::None;
-    for copy in fresh.iter().filter(|copy| copy.is_live) {
-        // Data that cannot be read does not count as unchanged.
-        let found = divergence(&copy.place, &copy.path, copy.taken.into());
-        let found = found.unwrap_or(Divergence::Changes);
-        chosen.retain(|path, _| *path != copy.path || found == Divergence::Changes);
-        worst = worst.max(found);
-    }
-    match worst {
-        _ if !chosen.is_empty() => Ok(()),
-        Divergence::None => Err(Stays::Untouched),
-        Divergence::Additions | Divergence::Changes => Err(Stays::OnlyAdditions),
-    }
 }
 
 /// Returns true if the service is paused now, or a pause has begun `since` a time.

@@ -40,6 +40,7 @@ pub fn entries(
             secrets: SecretValues::of(&record.projects),
             left_out: left_out.map(|(name, _)| name.clone()).collect(),
             is_partial: snapshot.is_partial(&tied),
+            empty_left_out: &scan.empty_left_out & &tied.places,
             is_live: snapshot.method == Method::Live,
             ..copy::plan(part, record.release, now)
         });

@@ -16,6 +16,7 @@ use super::snapshot_need::{
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::snapshots::data_scan::Origin;
+use crate::snapshots::postgres::has_unlogged_tables;
 use renew_base::problem::Problem;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::snapshots::writers::{Contact, Ran, Silences, Stays, Writer};
@@ -115,6 +116,11 @@ fn describe(
         let why =
             snapshot.outside_ties.values().next().cloned().map_or(Stays::Partial, Stays::Tied);
         notes.push(format!("if the change fails, the data stays: {why}"));
+        return Ok(notes);
+    }
+    let mut places = snapshot.scan.parts.iter().map(|part| &part.place);
+    if snapshot.method == Method::Live && places.any(|place| has_unlogged_tables(place)) {
+        notes.push(format!("if the change fails, the data stays: {}", Stays::UnloggedTables));
         return Ok(notes);
     }
     // Name the other data that the members can write, and that is not copied.

@@ -332,9 +332,10 @@ impl SnapshotPlan {
     /// Returns true if renew has left out some data of a group, or the group is tied
     /// to something outside. renew then restores none of its data by itself.
     pub fn is_partial(&self, group: &DataGroup) -> bool {
-        group.places.iter().any(|place| {
-            self.scan.left_out.contains_key(place) || self.outside_ties.contains_key(place)
-        })
+        group
+            .places
+            .iter()
+            .any(|place| self.scan.lacks(place) || self.outside_ties.contains_key(place))
     }
 
     /// Shows in the plan that compose services which have nothing else to do stop for the snapshot
