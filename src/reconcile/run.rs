@@ -52,7 +52,7 @@ use admit::search_wait::{SearchWait, WaitPlace};
 use admit::{handover, proxy_turn};
 use applied::Applied;
 use change::todo::Todo;
-use change::{host_files, restarts, stale_readers};
+use change::{host_files, restarts};
 use finish::{outcome, summary};
 use images::meanwhile::Meanwhile;
 use images::old_images;
@@ -76,7 +76,7 @@ use scope::{LockedRecord, RunScope};
 use sites::overtaking::Overtaker;
 use sites::touches;
 use skipped_rollback::SkippedRollbacks;
-use snapshots::{activity, data_record};
+use snapshots::{activity, data_record, parent_mounts};
 use targets::settings;
 use verify::Verifying;
 
@@ -175,7 +175,6 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
             // Start what is still down because of a snapshot, such as the clients of a database.
             restarts::apply(pending_starts, scope, plan, record, applied, report)?;
             restarts::start_unreached(scope, plan, record, applied)?;
-            stale_readers::restart(scope, record, report);
             Stage::CleanUp(Ok(outcome::record(scope, plan, record, applied, report)?))
         }
         // 16. Clean up
@@ -200,6 +199,7 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
 fn begin(scope: RunScope<'_>, record: &mut LockedRecord<'_>) -> Resumable<Progress> {
     // Before anything is planned, finish a restore of data that a killed run has begun.
     data_record::resume(scope, record)?;
+    parent_mounts::avoid_existing(scope, record);
     let Opening { mut plan, applied, report } = opening::open(scope, record, predict_run)?;
     // The compose files may have added settings (`x-renew`), which apply from here on.
     let service = Arc::clone(&plan.target.service);

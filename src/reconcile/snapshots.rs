@@ -10,6 +10,8 @@
 //! - `users` finds the containers that mount them, and `members` how the compose services depend on
 //!   the data and on each other.
 //! - `data_scan` chooses what is copied, given the `obstacles`. `cover` reports that for `doctor`.
+//! - `holders` chooses a folder for the copies that no container can read, and `relocation` moves them
+//!   when that changes.
 //! - `outside` finds what belongs with a snapshot and would not go back with it.
 //! - `copy` takes the snapshot with its writers stopped, and `live_copy` while they run. `quota` keeps
 //!   the live ones from filling a disk.
@@ -26,6 +28,7 @@ pub mod copy;
 pub mod cover;
 pub mod data_scan;
 pub mod git_repositories;
+pub mod holders;
 pub mod live_copy;
 pub mod members;
 pub mod neighbours;
@@ -34,6 +37,7 @@ pub mod outside;
 pub mod places;
 pub mod postgres;
 pub mod quota;
+pub mod relocation;
 pub mod restore;
 pub mod traffic;
 pub mod users;

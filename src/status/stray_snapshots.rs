@@ -37,6 +37,29 @@ pub(super) fn in_contexts(name: &str, data: &DataRecord) -> Vec<ConditionWords> 
     warnings
 }
 
+/// Warns of each copy that a container can read, and that could not be moved away.
+pub(super) fn readable(name: &str, record: &Record) -> Vec<ConditionWords> {
+    let mut warnings = Vec::new();
+    for copy in record.shown_copies() {
+        let Some(reader) = &copy.readable_by else { continue };
+        let message = format!(
+            "{reader} can read the copy {} through a parent mount, and renew cannot move it to a safe place",
+            copy.path.display()
+        );
+        let resolution = format!(
+            "mount less of that disk, or delete it with `renew discard {name} --copy {}`",
+            copy.id()
+        );
+        warnings.push(ConditionWords::new(
+            Some(name),
+            Cause::CopyReadable.key(),
+            message,
+            resolution,
+        ));
+    }
+    warnings
+}
+
 /// Warns of each container that a restore has left on the replaced data.
 pub(super) fn stale_readers(name: &str, record: &Record) -> Vec<ConditionWords> {
     let mut warnings = Vec::new();

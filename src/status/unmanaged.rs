@@ -27,6 +27,7 @@ pub(super) fn warnings(
     }
     for ServiceStatus { name, record, .. } in &host.services {
         warnings.extend(stray_snapshots::in_contexts(name, &record.data));
+        warnings.extend(stray_snapshots::readable(name, record));
         warnings.extend(stray_snapshots::stale_readers(name, record));
     }
     for name in state.recorded().iter().filter(|name| config.service(name).is_none()) {

@@ -111,6 +111,7 @@ mod data {
     pub mod neighbours;
     mod offers;
     mod outside;
+    mod parent_mounts;
     pub mod regret;
     pub mod served;
     pub mod shop;

@@ -1,6 +1,7 @@
 //! Files and folders: paths, rights, locks, and writes that outlast a power cut.
 
 pub mod beneath;
+pub mod file_id;
 pub mod files;
 pub mod flush;
 pub mod folders;

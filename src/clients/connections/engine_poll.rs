@@ -2,6 +2,7 @@
 //! asked once, by the first run that has it. No run changes anything because of these answers.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -10,7 +11,9 @@ use chrono::{DateTime, Utc};
 
 use super::lookup_failure::LookupFailure;
 use crate::docker::digest::Digest;
+use crate::docker::engine::containers::HostContainers;
 use crate::docker::engine::{Container, Engine, Image, Info};
+use crate::docker::mounted_folders::MountedFolders;
 use crate::docker::reference::{Named, Reference};
 use renew_base::problem::Problem;
 use renew_base::sys::threads::mutex::locked;
@@ -45,7 +48,8 @@ pub struct EnginePoll {
     began: Duration,
     failed: AtomicBool,
     engine: OnceLock<Result<Engine, Problem>>,
-    containers: OnceLock<Result<Vec<Container>, Problem>>,
+    containers: OnceLock<Result<HostContainers, Problem>>,
+    mounted_folders: OnceLock<MountedFolders>,
     images: Answers<Reference, Result<Option<Image>, Problem>>,
     digests: Answers<(Named, Option<String>), Result<Digest, LookupFailure>>,
 }
@@ -77,8 +81,33 @@ impl EnginePoll {
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn all_containers(&self, engine: &Engine) -> Result<&[Container], Problem> {
-        let listed = self.containers.get_or_init(|| Ok(engine.all_compose_containers()?));
-        self.checked(listed).map(Vec::as_slice)
+        Ok(&self.host_containers(engine)?.of_services)
+    }
+
+    /// Returns that list together with the containers that belong to no compose service.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn host_containers(&self, engine: &Engine) -> Result<&HostContainers, Problem> {
+        self.checked(self.containers.get_or_init(|| Ok(engine.host_containers()?)))
+    }
+
+    /// Returns the folders that all those containers mount, and the `jobs`, which have none between their runs.
+    ///
+    /// # Errors
+    /// Fails if the engine does not answer.
+    pub fn mounted_folders(
+        &self,
+        engine: &Engine,
+        docker_host: &str,
+        jobs: &BTreeMap<String, Vec<PathBuf>>,
+    ) -> Result<&MountedFolders, Problem> {
+        let HostContainers { of_services, others } = self.host_containers(engine)?;
+        Ok(self.mounted_folders.get_or_init(|| {
+            let mut mounted = MountedFolders::of(of_services.iter().chain(others), docker_host);
+            jobs.iter().for_each(|(job, sources)| mounted.add(job, sources));
+            mounted
+        }))
     }
 
     /// Returns the local image that a reference names.

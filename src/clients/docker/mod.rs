@@ -8,6 +8,7 @@ pub mod digest;
 pub mod dockerfile;
 pub mod engine;
 pub(crate) mod login;
+pub mod mounted_folders;
 pub mod own_container;
 pub mod reference;
 pub mod registry;

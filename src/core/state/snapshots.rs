@@ -2,6 +2,7 @@
 //!
 //! A `DataCopy` is one folder of a snapshot, or of the data that a restore has set aside.
 
+pub mod relocation;
 pub mod restore_target;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +85,7 @@ pub struct StaleReader {
     pub started_at: Option<DateTime<Utc>>,
 }
 
-/// A folder beside the data: its snapshot, or after a restore the data that was replaced.
+/// A folder on the disk of the data: its snapshot, or after a restore the data that was replaced.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DataCopy {
     /// The name of the data for people.
@@ -131,6 +132,12 @@ pub struct DataCopy {
     /// The owners and clients whose old version ran on after it, until a later step of the change.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub old_versions: BTreeSet<ServiceKey>,
+    /// The path to which its folder is about to be renamed, or just was.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub moving_to: Option<PathBuf>,
+    /// A container that can read it through a parent mount, if it could not be moved away.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub readable_by: Option<String>,
 }
 
 /// The purpose of a copy.
@@ -284,7 +291,8 @@ impl DataCopy {
         let (path, stamp) = (self.path.to_string_lossy(), self.folder_stamp());
         let path = path.strip_suffix(stamp).map_or_else(|| hide(&path), |head| hide(head) + stamp);
         let left_out = self.left_out.iter().map(|name| hide(name)).collect();
-        DataCopy { of: hide(&self.of), path: path.into(), left_out, ..self.clone() }
+        let readable_by = self.readable_by.as_deref().map(&hide);
+        DataCopy { of: hide(&self.of), path: path.into(), left_out, readable_by, ..self.clone() }
     }
 
     /// Says what it is.

@@ -46,7 +46,7 @@ use renew_clients::connections::freshness::NoPrograms;
 use renew_clients::docker::compose::Compose;
 use renew_clients::git::Git;
 use renew_clients::wait::{Halt, LockWait, Resumable, Wakeup};
-use renew_core::config::Config;
+use renew_core::config::{Config, Service};
 use renew_core::state::images::silent_registries;
 use renew_core::state::{Silences, StateDir, known_services};
 use renew_stacks::resolve::reuse;
@@ -230,8 +230,13 @@ impl Pass {
         {
             return Ok(Synced::Done(report));
         }
-        // The runs of this pass share what they read from the engine.
-        if request.services.len() > 1 {
+        // The runs of this pass share what they read from the engine. A single service with copies of
+        // data needs the mounts of all containers, and so takes its own from the same list.
+        let state = StateDir::at(&request.config.state_dir);
+        let has_copies = |service: &&Service| state.has_copies(service.name.as_str());
+        if request.services.len() > 1
+            || request.round.is_none() && request.services.iter().any(has_copies)
+        {
             clients.round.within_pass();
         }
         self.open(clients, request)

@@ -27,7 +27,7 @@ use super::rollback::{self, Reversal, forward, probation};
 use super::scope::{LockedRecord, RunScope};
 use super::sites::overtaking::{self, Overtaker};
 use super::skipped_rollback::SkippedRollbacks;
-use super::snapshots::data_record;
+use super::snapshots::{data_record, parent_mounts};
 use super::verify::failure::{self, Consequences, Failure};
 use super::verify::{Verifying, soak};
 use crate::report::{Outcome, ServiceReport};
@@ -308,6 +308,7 @@ impl Stage {
         if let Some(failure) = failure::cut_off_too_often(scope, record, &todo.actions) {
             return Ok(Stage::roll_back(scope, plan, record, applied, failure));
         }
+        parent_mounts::avoid_planned(scope, plan, record);
         // Begin to watch the engine, so that an outage does not count against the change.
         applied.outage_watch = change::prepare(scope, plan, &todo, applied)?;
         Ok(Stage::Apply(restarts::phases(todo, record, applied)))

@@ -6,6 +6,7 @@
 //! `activity` and `since_snapshot`, and `late_check` asks again at the stop. `data_record` keeps the list of
 //! snapshots in the service's state file up to date, and `data_report` says what became of the data.
 //! `restore_extent` chooses the parts that are restored.
+//! `parent_mounts` keeps the copies where no container can read them.
 
 pub mod activity;
 pub mod data_record;
@@ -14,6 +15,7 @@ pub mod data_rollback;
 pub mod entries;
 pub mod forecast;
 pub mod late_check;
+pub mod parent_mounts;
 pub mod restore_extent;
 pub mod since_snapshot;
 pub mod snapshot_need;

@@ -1,4 +1,4 @@
-//! Takes a snapshot: copies each volume or folder into `.renew-data` beside it, after its writers
+//! Takes a snapshot: copies each volume or folder into a folder `.renew-data`, after its writers
 //! have stopped, and flushes it to disk.
 //!
 //! That can take minutes, so child processes (`cp` and `sync`) do the work, and the run waits
@@ -12,8 +12,8 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 
 use super::data_scan::Part;
+use super::holders::path_in_first;
 use super::obstacles::MOVE_OR_LEAVE_OUT;
-use super::places::holder;
 use super::users::Users;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::folders;
@@ -31,13 +31,18 @@ const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// The record entry for a part of a snapshot that is yet to be taken. It begins as `Unused`, so
 /// that the next run deletes the folder if this run is killed.
-pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
+///
+/// # Errors
+/// Fails if a restore would work from none of the places that no container can read.
+pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> Result<DataCopy, Problem> {
     let name = part.place.file_name().unwrap_or_default().to_string_lossy();
     let name = format!("{name:.60}.{}", stamp(now));
-    DataCopy {
+    let path = path_in_first(&part.holders, &part.place, name.as_ref())
+        .ok_or_else(|| failed(format!("{} has no safe place for a copy", part.of)))?;
+    Ok(DataCopy {
         of: part.of.clone(),
         place: part.place.clone(),
-        path: holder(&part.place).join(name),
+        path,
         inode: None,
         bytes: part.bytes,
         release,
@@ -52,7 +57,9 @@ pub fn plan(part: &Part, release: u64, now: DateTime<Utc>) -> DataCopy {
         empty_left_out: [].into(),
         is_live: false,
         old_versions: [].into(),
-    }
+        moving_to: None,
+        readable_by: None,
+    })
 }
 
 /// The time limit for copying so many `bytes`.

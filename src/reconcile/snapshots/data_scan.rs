@@ -13,16 +13,16 @@ use std::path::{Path, PathBuf};
 use super::obstacles::{LEAVE_OUT, Obstacles, Probe, check_users, denied};
 use super::quota::Quota;
 use super::users::Users;
-use super::{candidates, impossible, places, why_impossible};
+use super::{candidates, holders, impossible, places, why_impossible};
 use crate::context::Context;
 use renew_base::maps::IntoMap;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::folders;
 use renew_base::sys::disk::folders::{Limit, is_empty};
-use renew_base::sys::disk::fs::free_bytes;
+use renew_base::sys::disk::fs::{free_bytes, real};
 use renew_base::text::size::bytes;
-use renew_clients::connections::Clients;
 use renew_clients::docker::engine::Container;
+use renew_clients::docker::mounted_folders::MountedFolders;
 use renew_core::config::Service;
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Desired, ServiceKey};
@@ -93,6 +93,8 @@ pub struct Part {
     pub of: String,
     /// Its folder, without links.
     pub place: PathBuf,
+    /// The folders for its copy that no container can read, the best first.
+    pub holders: Vec<PathBuf>,
     /// Its size.
     pub bytes: u64,
     /// The disk space that its snapshot takes: the bytes that cannot be shared through reflinks.
@@ -113,15 +115,13 @@ pub fn are_all_empty(listed: &Listed) -> bool {
     listed.iter().all(|(folder, wanted)| wanted.origin == Origin::Found && is_empty(folder))
 }
 
-/// Lists the containers that mount the `listed` data, and perhaps others.
+/// Lists the containers that mount the `listed` data or a place for its copies, and perhaps others.
 ///
 /// # Errors
 /// Fails if the engine does not answer.
-pub(super) fn likely_users(
-    clients: &Clients<'_>,
-    listed: &Listed,
-) -> Result<Vec<Container>, Problem> {
-    Users::likely(clients, listed.iter().map(|(folder, it)| (folder.as_path(), &it.data)))
+pub(super) fn likely_users(cx: &Context<'_>, listed: &Listed) -> Result<Vec<Container>, Problem> {
+    let data = listed.iter().map(|(folder, it)| (folder.as_path(), &it.data));
+    Users::likely(cx.clients, data, &real(&cx.config.state_dir))
 }
 
 /// The service whose data is scanned.
@@ -219,7 +219,16 @@ impl DataScanner<'_> {
         };
         listed.retain(|_, wanted| wanted.origin == Origin::Named);
         let obstacles = self.obstacles();
-        let of_data = listed.values().filter_map(|wanted| obstacles.place(&wanted.data).err());
+        let host = self.cx.clients.engine().and_then(|engine| Ok(engine.every_container()?));
+        let mounted = match host.and_then(|host| self.mounts(&host)) {
+            Ok(mounted) => mounted,
+            Err(problem) => return vec![problem],
+        };
+        let of_data =
+            listed.values().filter_map(|Wanted { data, .. }| match obstacles.place(data) {
+                Ok(place) => obstacles.holders(data, &place?, &mounted).err(),
+                Err(obstacle) => Some(obstacle),
+            });
         let of_programs = (!listed.is_empty()).then(|| obstacles.try_programs().err());
         of_data.chain(of_programs.flatten()).collect()
     }
@@ -237,11 +246,12 @@ impl DataScanner<'_> {
         let (mut scan, mut optional) = (DataScan::default(), Vec::new());
         let host = match self.method {
             Method::Stopped => self.cx.clients.engine()?.whole_host()?,
-            Method::Live => likely_users(self.cx.clients, listed)?,
+            Method::Live => likely_users(self.cx, listed)?,
         };
+        let mounted = self.mounts(&host)?;
         // Measure everything. Data that a list names is required, and the rest is optional.
         for (folder, wanted) in listed {
-            match (self.measure(wanted, &host, stoppable), &wanted.origin) {
+            match (self.measure(wanted, &host, &mounted, stoppable), &wanted.origin) {
                 (part, Origin::Named) => scan.parts.extend(part?),
                 (Ok(part), _) => optional.extend(part),
                 (Err(problem), _) => scan.leave_out(folder, problem)?,
@@ -282,6 +292,7 @@ impl DataScanner<'_> {
         &self,
         wanted: &Wanted,
         host: &[Container],
+        mounted: &MountedFolders,
         stoppable: &Keys,
     ) -> Result<Option<Part>, Problem> {
         let Wanted { data, declaring, origin } = wanted;
@@ -300,11 +311,12 @@ impl DataScanner<'_> {
             Origin::Named => impossible(why, resolution),
             Origin::Found | Origin::Unfit(_) => impossible(format!("{data}: {why}"), resolution),
         })?;
+        let holders = self.obstacles().holders(data, &place, mounted)?;
         let size = match origin {
             Origin::Named => folders::size(&place).map_err(|cause| denied(data, &cause))?,
             Origin::Found | Origin::Unfit(_) => self.size_within_limits(data, &place)?,
         };
-        // The snapshot will lie beside the data, so that file system decides what it costs.
+        // The snapshot will lie on the file system of the data, so that decides what it costs.
         let beside = place.parent().unwrap_or(&place);
         let facts =
             folders::has_reflinks(beside).and_then(|has| Ok((has, beside.metadata()?.dev())));
@@ -314,6 +326,7 @@ impl DataScanner<'_> {
         Ok(Some(Part {
             of: data.to_string(),
             place,
+            holders,
             bytes: size,
             cost: cost.unwrap_or(size),
             disk,
@@ -327,6 +340,10 @@ impl DataScanner<'_> {
             let why = format!("{data} has more than {} or {FILES_MAX} files", bytes(limit.bytes));
             impossible(why, LEAVE_OUT)
         })
+    }
+
+    fn mounts(&self, containers: &[Container]) -> Result<MountedFolders, Problem> {
+        holders::mounts(self.cx, &self.stacks.list, containers)
     }
 
     fn obstacles(&self) -> Obstacles<'_> {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use super::users::Users;
-use super::{impossible, places, postgres};
+use super::{holders, impossible, postgres};
 use crate::context::Context;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::folders;
@@ -20,6 +20,7 @@ use renew_base::sys::disk::path::follow_links;
 use renew_base::sys::disk::temp::TempDir;
 use renew_base::sys::disk::trust::temp_dir;
 use renew_clients::docker::engine::{Container, Engine, State};
+use renew_clients::docker::mounted_folders::MountedFolders;
 use renew_clients::docker::own_container::require_exchange;
 use renew_clients::git::EntryKind;
 use renew_clients::git::objects::tree;
@@ -103,7 +104,6 @@ impl Obstacles<'_> {
         // If renew runs in a container, it must be able to write beside the folder.
         require_exchange(&place).map_err(|it| impossible(&it.message, it.resolution.clone()))?;
         self.check_untracked(data, &place)?;
-        self.check_holder(data, &place)?;
         let obstacle = match place.metadata() {
             Err(cause)
                 if cause.kind() == io::ErrorKind::NotFound && matches!(data, Data::Path(_)) =>
@@ -191,17 +191,23 @@ impl Obstacles<'_> {
         })
     }
 
-    /// Refuses data whose snapshots would lie below a writable mount. A container could change them
-    /// there, as with `chown -R`.
-    fn check_holder(&self, data: &Data, place: &Path) -> Result<(), Problem> {
-        let holder = places::holder(place);
-        let mut mounts = self.stacks.list.iter().flat_map(|stack| writable(stack.model()));
-        mounts.find(|mount| holder.starts_with(mount)).map_or(Ok(()), |mount| {
-            Err(impossible(
-                format!("the copies of {data} would lie in {}, below the writable mount {}", holder.display(), mount.display()),
-                "name that whole folder in snapshot, mount it read-only, or move the data out of it",
-            ))
-        })
+    /// Lists the folders for the copies of some data that no container can read, and fails if there is none.
+    pub fn holders(
+        &self,
+        data: &Data,
+        place: &Path,
+        mounted: &MountedFolders,
+    ) -> Result<Vec<PathBuf>, Problem> {
+        let found = holders::private(self.cx, mounted, place, self.method);
+        match mounted.reader_of(&holders::beside(place)) {
+            Some(reader) if found.is_empty() => Err(impossible(
+                format!(
+                    "{reader} could read a copy of {data} through a parent mount, and its disk has no safe place"
+                ),
+                "mount less of that disk, move the data, or take it out of snapshot",
+            )),
+            Some(_) | None => Ok(found),
+        }
     }
 }
 

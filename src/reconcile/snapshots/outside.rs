@@ -48,7 +48,7 @@ impl Outside<'_> {
         // The first kind of tie: another service mounts data of the group.
         let others = self.others(match self.method {
             Method::Stopped => engine.every_container()?,
-            Method::Live => likely_users(self.cx.clients, self.listed)?,
+            Method::Live => likely_users(self.cx, self.listed)?,
         });
         for (place, wanted) in self.listed.iter().filter(|(it, _)| self.group.places.contains(*it))
         {

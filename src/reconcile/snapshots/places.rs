@@ -6,16 +6,13 @@
 //! service. Runs do that before a snapshot, and `renew validate` does it to find misspelt entries.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use super::holders::beside;
 use super::impossible;
-use crate::context::Context;
 use renew_base::problem::Problem;
-use renew_base::sys::disk::folders;
 use renew_base::sys::disk::fs::{real, text_or_empty};
 use renew_base::sys::disk::path::{is_yaml, normal};
-use renew_base::sys::sha256::sha256;
 use renew_base::text::decode::valid_yaml_text;
 use renew_base::text::suggest::nearest;
 use renew_clients::connections::Clients;
@@ -23,48 +20,19 @@ use renew_clients::docker::engine::Engine;
 use renew_clients::git::Git;
 use renew_core::config::{Config, Service};
 use renew_core::decide::plan::{MountSource, ServiceKey};
-use renew_core::state::{DataCopy, DataRecord};
+use renew_core::state::DataRecord;
 use renew_stacks::model::Model;
 use renew_stacks::model::build::{BuildContext, Section};
 use renew_stacks::model::storage::data::Data;
-use renew_stacks::model::storage::mounts::writable;
 use renew_stacks::stack::Stack;
 use renew_stacks::stack::working_tree::{TreeStack, in_working_tree};
 
-/// The name of a folder of snapshots.
-const HOLDER: &str = ".renew-data";
 /// The most of a compose file that is searched.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Volumes and folders, each with the compose services that mount it. A path is as compose has it:
 /// symbolic links are not resolved.
 pub type Places = BTreeMap<Data, BTreeSet<ServiceKey>>;
-
-/// The folder beside some data that holds its snapshots.
-pub fn holder(place: &Path) -> PathBuf {
-    place.with_file_name(HOLDER)
-}
-
-/// The path for a new `copy`. If its data lies in the working tree, where a build or a web server would
-/// see the copy too, that is beside the tree or else in the state directory. It stays beside the data
-/// if no exchange works from there.
-pub fn outside_tree(cx: &Context<'_>, stacks: &[Stack], copy: &DataCopy) -> PathBuf {
-    let (top, state) = (real(cx.git.top()), real(&cx.config.state_dir));
-    let Some(beside_data) = copy.place.parent().filter(|it| it.starts_with(&top)) else {
-        return copy.path.clone();
-    };
-    let written = Vec::from_iter(stacks.iter().flat_map(|stack| writable(stack.model())));
-    let found = top.parent().into_iter().chain([state.as_path()]).find(|folder| {
-        let holder = folder.join(HOLDER);
-        written.iter().chain([&top]).all(|it| !holder.starts_with(it))
-            && (folders::is_missing(&holder) || folders::is_own(&holder))
-            && folders::can_exchange_between(beside_data, folder)
-    });
-    // Several stacks have a folder of the same name.
-    let mut name = OsString::from(&sha256(copy.place.as_os_str().as_encoded_bytes())[..8]);
-    name.extend(["-".as_ref(), copy.path.file_name().unwrap_or_default()]);
-    found.map_or(copy.path.clone(), |folder| folder.join(HOLDER).join(name))
-}
 
 /// The folder of some data, without links. A volume that has none gets a relative path.
 ///
@@ -99,7 +67,7 @@ pub fn contexts_with_copies(
     // snapshot. Only the pairs in which the folder lies inside the context are kept.
     let mut paths = Vec::from_iter(record.listed().filter_map(|it| Some(it.path.parent()?.into())));
     for data in find(service, stacks, git).unwrap_or_default().into_keys() {
-        paths.extend(if let Data::Path(place) = data { Some(holder(&real(&place))) } else { None });
+        paths.extend(if let Data::Path(place) = data { Some(beside(&real(&place))) } else { None });
     }
     for path in paths {
         for context in sections

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::candidates::name_of;
-use super::data_scan::FILES_MAX;
 use super::places::folder_of;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::files::Files;
@@ -18,7 +17,7 @@ use renew_core::state::DataCopy;
 use renew_stacks::model::storage::data::written;
 
 /// The most entries of a folder that are searched. No live snapshot has more.
-const ENTRIES_MAX: usize = 2 * FILES_MAX;
+const ENTRIES_MAX: usize = 100_000;
 
 /// The entries of a data directory that people link to another volume, or mount one at.
 const MOVABLE: [&str; 4] = ["base", "pg_wal", "pg_xlog", "pg_tblspc"];

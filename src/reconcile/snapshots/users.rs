@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::holders::HOLDER;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::fs::real;
 use renew_clients::connections::Clients;
@@ -64,23 +65,26 @@ impl Users {
         Ok(users)
     }
 
-    /// Lists the containers that mount some `data`, each with its folder, without a list of the whole host.
+    /// Lists the containers that mount some `data`, each with its folder, or a place for its copies, without a
+    /// list of the whole host. One such place is the `state` directory.
     ///
     /// The engine finds a volume by its name, and a folder only as it is written. So it is asked for each
     /// folder above too, and for the paths by which the round's poll has seen the data mounted. That misses
-    /// only a container without compose, or younger than the poll, that mounts a part of the data or takes
-    /// a link to it. It is good enough for a live snapshot: a restore asks all containers.
+    /// only a container that is younger than the poll, and mounts a part of the data or takes a link to it.
+    /// It is good enough for a live snapshot: a restore asks all containers.
     ///
     /// # Errors
     /// Fails if the engine does not answer.
     pub fn likely<'d>(
         clients: &Clients<'_>,
         data: impl Iterator<Item = (&'d Path, &'d Data)>,
+        state: &'d Path,
     ) -> Result<Vec<Container>, Problem> {
         let engine = clients.engine()?;
         let (mut sources, mut of_host) = (BTreeSet::new(), Vec::new());
+        sources.extend(sources_above(state));
         for (folder, data) in data {
-            sources.extend(folder.ancestors().map(|it| it.to_string_lossy().into_owned()));
+            sources.extend(sources_above(folder));
             match data {
                 Data::Volume(name) => {
                     sources.insert(name.clone());
@@ -93,6 +97,7 @@ impl Users {
             return Ok(engine.whole_host()?);
         }
         if !of_host.is_empty() {
+            of_host.push(state);
             let Some(poll) = clients.round.earlier_poll(clients.clock) else {
                 return Ok(engine.whole_host()?);
             };
@@ -100,7 +105,8 @@ impl Users {
                 let source = real(source);
                 of_host.iter().any(|it| it.starts_with(&source) || source.starts_with(it))
             };
-            let mounts = poll.all_containers(engine)?.iter().flat_map(|it| &it.mounts);
+            let host = poll.host_containers(engine)?;
+            let mounts = host.of_services.iter().chain(&host.others).flat_map(|it| &it.mounts);
             let binds = mounts.filter(|it| it.kind == "bind" && overlaps(Path::new(&it.source)));
             sources.extend(binds.map(|it| it.source.clone()));
             let bound = engine.bound_paths()?.into_iter().filter(|(_, device)| overlaps(device));
@@ -159,6 +165,12 @@ impl Users {
         }
         Ok(found)
     }
+}
+
+/// A folder and those above it, each with the folder of copies that it may have.
+fn sources_above(folder: &Path) -> impl Iterator<Item = String> {
+    let paths = folder.ancestors().flat_map(|above| [above.to_path_buf(), above.join(HOLDER)]);
+    paths.map(|path| path.to_string_lossy().into_owned())
 }
 
 /// Selects the mounts of the data or of a part of it, and the writable mounts of a folder above it.

@@ -13,9 +13,9 @@ use std::sync::Arc;
 use super::hand_started::HandStarted;
 use super::target::{TargetChoice, config_path};
 use super::writable::WritableMounts;
-use crate::model::inside;
 use crate::model::sharing::named_parents;
 use crate::model::views::ServiceView;
+use crate::model::{Model, inside};
 use renew_base::maps::IntoMap;
 use renew_base::sys::disk::fs::real;
 use renew_clients::connections::Clients;
@@ -57,6 +57,9 @@ pub struct Ownership {
     removed_service_mounts: BTreeSet<String>,
     /// The paths that containers can write.
     writable: Arc<WritableMounts>,
+    /// The paths of the host that each job mounts, by its name for people. No container shows them
+    /// between its runs.
+    job_mounts: Arc<BTreeMap<String, Vec<PathBuf>>>,
 }
 
 /// A mounted path whose new content was part of a failed change.
@@ -149,6 +152,7 @@ impl Ownership {
                 all.set_failed(name, failed_files(name, &record));
             }
             all.add_parents(name, &record);
+            all.add_job_mounts(name, &record);
             // Count all that the current release mounts as used. After a rollback, that may include
             // files which the branch no longer has.
             let mounted = record.services().flat_map(|(_, past)| past.files.keys().cloned());
@@ -202,6 +206,19 @@ impl Ownership {
         all
     }
 
+    fn add_job_mounts(&mut self, service: &str, record: &Record) {
+        for (key, past) in record.jobs() {
+            let sources = Model::new(&past.definition).mounted_paths(ServiceView::recorded(past));
+            let name = format!("the job {} of {service}", key.service);
+            Arc::make_mut(&mut self.job_mounts).insert(name, sources);
+        }
+    }
+
+    /// The paths of the host that each job mounts, by its name for people.
+    pub fn job_mounts(&self) -> &BTreeMap<String, Vec<PathBuf>> {
+        &self.job_mounts
+    }
+
     /// Adds the mounts of the containers that compose by hand may have made.
     fn add_hand_started<'a>(
         &mut self,
@@ -251,6 +268,7 @@ impl Ownership {
             config_file: self.config_file.clone(),
             removed_service_mounts: BTreeSet::new(),
             writable: self.writable(),
+            job_mounts: Arc::clone(&self.job_mounts),
         }
     }
 

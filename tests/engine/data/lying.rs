@@ -28,13 +28,6 @@ fn plan_and_doctor_find_what_would_spoil_a_copy_before_anything_stops() {
     assert_eq!(lives(&sandbox), before);
     fs::remove_file(cp).expect("a link");
 
-    push(
-        &sandbox,
-        "1",
-        "  web: { image: 'IMAGES/db:1', network_mode: none, volumes: ['.:/app'] }\n",
-    );
-    sandbox.renew(["sync"]);
-    assert_found_early(&sandbox, "below the writable mount");
     sandbox.commit(&[("compose.yaml", &stack("1", "")), ("files/.gitkeep", "")], "Keep the folder");
     sandbox.renew(["sync"]);
     assert_found_early(&sandbox, "files/.gitkeep");

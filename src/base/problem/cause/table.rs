@@ -387,6 +387,8 @@ causes! {
         CopyInUse = "copy_in_use" in Rollback: "Restart the named container, or let the restore finish.";
         /// A container of another stack still reads the data that a restore has replaced, and [renew has not restarted it](rules/snapshots.md#readers-in-other-stacks).
         StaleReader = "stale_reader" in Rollback: "Run `docker restart` for it.";
+        /// A container can read a copy of data through a mount of a parent folder, and [renew cannot move the copy](rules/snapshots.md#where-the-copies-are).
+        CopyReadable = "copy_readable" in Rollback: "Mount less of that disk, or delete the copy with `renew discard NAME --copy ID`.";
         /// A build by hand would take copies of data into its image.
         CopyInContext = "copy_in_context" in Rollback: "Add `**/.renew-data` to `.dockerignore`.";
         /// A container did not stop in time for a snapshot or a restore, and was killed.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rustix::fs::{
-    CWD, IFlags, Mode, OFlags, RenameFlags, ioctl_ficlone, ioctl_getflags, ioctl_setflags, open,
-    renameat_with,
+    Access, CWD, IFlags, Mode, OFlags, RenameFlags, ioctl_ficlone, ioctl_getflags, ioctl_setflags,
+    open, renameat_with,
 };
 use rustix::process::{getegid, geteuid};
 
@@ -238,7 +238,14 @@ pub fn has_reflinks(folder: &Path) -> io::Result<bool> {
 /// Makes the empty folder `copy` and the one that holds it, which is closed to other users, git and
 /// backups. Fails on a file system that could not exchange it later.
 pub fn make_place_for(copy: &Path) -> io::Result<()> {
-    let (holder, _alone) = (copy.parent().unwrap_or(copy), locked(&HOLDERS));
+    let _alone = locked(&HOLDERS);
+    make_holder(copy.parent().unwrap_or(copy))?;
+    fs::create_dir(copy)?;
+    Files::OWN.set_mode(copy, 0o700)?;
+    exchange_in(copy)
+}
+
+fn make_holder(holder: &Path) -> io::Result<()> {
     Files::OWN.create_dirs(holder)?;
     if !is_own(holder) {
         return Err(io::Error::other(format!("{} is not a folder of renew's", holder.display())));
@@ -250,11 +257,40 @@ pub fn make_place_for(copy: &Path) -> io::Result<()> {
             Files::OWN.write(&mark, text)?;
         }
     }
-    fs::create_dir(copy)?;
     // If a power cut emptied the marks, git would list the copies, and `git clean` would remove them.
-    flush::paths(Files::OWN, holder, &MARKS.map(|(name, _)| Path::new(name)))?;
-    Files::OWN.set_mode(copy, 0o700)?;
-    exchange_in(copy)
+    flush::paths(Files::OWN, holder, &MARKS.map(|(name, _)| Path::new(name)))
+}
+
+/// Renames a copy into another folder of copies, which is made if need be, and flushes that. Replaces
+/// nothing, and leaves no folder of copies empty.
+pub fn move_copy(from: &Path, to: &Path) -> io::Result<()> {
+    let (Some(old), Some(new)) = (from.parent(), to.parent()) else {
+        return Err(io::ErrorKind::InvalidInput.into());
+    };
+    if inode(from).is_none() {
+        return Err(io::Error::other("it is no folder, or lies behind a link"));
+    }
+    let _alone = locked(&HOLDERS);
+    make_holder(new)?;
+    if let Err(cause) = renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+        remove_holder_if_empty(new)?;
+        return Err(cause.into());
+    }
+    new.ancestors().take(2).chain([old]).try_for_each(|folder| Files::OWN.sync_dir(folder))?;
+    remove_holder_if_empty(old)
+}
+
+/// Returns true if renew can write in `other`, and a rename from `one` would stay within one mount.
+/// Writes nothing.
+pub fn may_rename_between(one: &Path, other: &Path) -> bool {
+    device(one) == device(other)
+        && rustix::fs::access(other, Access::WRITE_OK).is_ok()
+        && mount_table::is_same_mount(one, other)
+}
+
+/// Returns true for a folder such as `/tmp`, in which everybody may write and old files are cleared away.
+pub fn is_public(folder: &Path) -> bool {
+    folder.metadata().is_ok_and(|meta| meta.mode() & 0o1002 == 0o1002)
 }
 
 /// Fails if the file system of a folder cannot exchange two folders. Leaves nothing in it.
@@ -364,7 +400,12 @@ pub fn remove_copy(copy: &Path) -> io::Result<()> {
         return Ok(());
     }
     if_there(Files::OWN.remove_all(copy))?;
-    let (marks, _alone) = (MARKS.map(|(name, _)| holder.join(name)), locked(&HOLDERS));
+    let _alone = locked(&HOLDERS);
+    remove_holder_if_empty(holder)
+}
+
+fn remove_holder_if_empty(holder: &Path) -> io::Result<()> {
+    let marks = MARKS.map(|(name, _)| holder.join(name));
     if if_there(Files::OWN.list(holder))?.is_some_and(|all| all.iter().all(|it| marks.contains(it)))
     {
         marks.iter().try_for_each(|mark| if_there(Files::OWN.remove(mark)).map(drop))?;

@@ -46,6 +46,12 @@ pub fn is_read_only(path: &Path) -> bool {
     own.is_some_and(|own| !is_writable_for(&of_first_process(), own, &path))
 }
 
+/// Returns true if two paths without links lie in one mount, as rename(2) requires.
+pub fn is_same_mount(one: &Path, other: &Path) -> bool {
+    let table = own();
+    innermost(&table, one) == innermost(&table, other)
+}
+
 fn is_writable_for(host: &[MountEntry], own: &MountEntry, path: &Path) -> bool {
     innermost(host, path).is_some_and(|it| it.device == own.device && !it.is_read_only)
 }

@@ -34,6 +34,13 @@ pub(super) const PROJECT: &str = "com.docker.compose.project";
 /// `True` on containers of `compose run`.
 pub(super) const ONE_OFF: &str = "com.docker.compose.oneoff";
 
+/// All containers of the host, running or not.
+pub struct HostContainers {
+    /// Those of compose services, sorted by project.
+    pub of_services: Vec<Container>,
+    pub others: Vec<Container>,
+}
+
 impl Container {
     /// Returns false for a container of `compose run` or of a hook.
     pub fn is_of_a_service(&self) -> bool {
@@ -81,6 +88,23 @@ impl Engine {
     /// See [`EngineError`].
     pub fn all_compose_containers(&self) -> Result<Vec<Container>, EngineError> {
         self.list(PROJECT, is_of_a_service)
+    }
+
+    /// The same and all other containers of the host, still in one request.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn host_containers(&self) -> Result<HostContainers, EngineError> {
+        let (mut of_services, mut others) = (Vec::new(), Vec::new());
+        for listed in self.read::<Vec<wire::Listed>>("/containers/json?all=1")? {
+            if listed.labels.contains_key(PROJECT) && is_of_a_service(&listed.labels) {
+                of_services.push(Container::from(listed));
+            } else {
+                others.push(Container::from(listed));
+            }
+        }
+        of_services.sort_by(|a, b| sort_key(a).cmp(&sort_key(b)));
+        Ok(HostContainers { of_services: self.completed(of_services)?, others })
     }
 
     /// All containers of the host that [last](Container::is_lasting), running or not.

@@ -23,6 +23,8 @@ fn snapshot(place: &std::path::Path, path: &std::path::Path) -> DataCopy {
         empty_left_out: [].into(),
         is_live: false,
         old_versions: [].into(),
+        moving_to: None,
+        readable_by: None,
     }
 }
 

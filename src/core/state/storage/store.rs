@@ -11,6 +11,7 @@ use crate::state::OrderStage;
 use crate::state::cache::Resolved;
 use crate::state::record::Record;
 use crate::state::record::succession::Successor;
+use crate::state::snapshots::relocation::follow_moved_copies;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::fs::Stamp;
 
@@ -46,7 +47,10 @@ impl StateDir {
         let path = self.record_path(service);
         let text = file::read_cached(&path)?;
         let record = text.as_ref().map(|text| Record::parse(text, &path)).transpose()?;
-        Ok(Loaded { service: service.to_owned(), path, text, record: record.unwrap_or_default() })
+        let mut record = record.unwrap_or_default();
+        // After a kill, every command has to find a copy where it is.
+        follow_moved_copies(&mut record);
+        Ok(Loaded { service: service.to_owned(), path, text, record })
     }
 
     /// The record of a service as escaped text, to search one of any format.
@@ -62,6 +66,11 @@ impl StateDir {
     pub fn record_mentions(&self, service: &str, word: &str) -> bool {
         let text = file::read_cached(&self.record_path(service)).ok().flatten().unwrap_or_default();
         text.windows(word.len()).any(|part| part.eq_ignore_ascii_case(word.as_bytes()))
+    }
+
+    /// Returns true if the record of a service may list copies of data. Does not parse it.
+    pub fn has_copies(&self, service: &str) -> bool {
+        self.record_mentions(service, "\"copies\"")
     }
 
     /// Returns true if a successor is part of a release.

@@ -19,10 +19,10 @@ use crate::run::snapshots::entries::entries;
 use crate::run::snapshots::snapshot_need::{SnapshotPlan, due};
 use crate::run::snapshots::{activity, forecast};
 use crate::snapshots::copy::{self, failed};
+use crate::snapshots::delete_unused;
 use crate::snapshots::live_copy::{Lead, LiveCopy};
 use crate::snapshots::quota::Quota;
 use crate::snapshots::traffic::Traffic;
-use crate::snapshots::{delete_unused, places};
 use renew_base::problem::{Cause, Problem, Trouble};
 use renew_base::sys::disk::folders;
 use renew_base::sys::threads::mutex::locked;
@@ -113,9 +113,6 @@ fn begin(
     }
     let Some(snapshot) = snapshot else { return Ok(()) };
     let mut copies = entries(scope, plan, &snapshot, record)?;
-    for copy in &mut copies {
-        copy.path = places::outside_tree(scope.cx, &plan.target.stacks.list, copy);
-    }
     reserve(scope, record, &copies, &mut report.notes)?;
     scope.cx.clients.show(Doing::new(Phase::Copying, "the data"));
     log::info!(target: STEP_LOG, "{}: take a snapshot ({})", scope.name(), snapshot.describe());

@@ -9,7 +9,7 @@ use super::{health_baseline, pending, release};
 use crate::preflight::vetoes::{Extent, Source};
 use crate::report::{Outcome, ServiceReport};
 use crate::run::applied::Applied;
-use crate::run::change::{evidence, host_files};
+use crate::run::change::{evidence, host_files, stale_readers};
 use crate::run::plan::Plan;
 use crate::run::scope::{LockedRecord, RunScope};
 use crate::run::sites::touches;
@@ -22,7 +22,8 @@ use renew_core::decide::plan::Gist;
 use renew_core::decide::plan::{Reason, ServiceKey, Step};
 use renew_core::state::{OrderStage, Record};
 
-/// Looks for crash loops, stores the record, and gives the report its error. Returns the result.
+/// Restarts the readers of restored data, looks for crash loops, stores the record, and gives the report
+/// its error. Returns the result.
 pub fn record(
     scope: RunScope<'_>,
     plan: &mut Plan,
@@ -30,6 +31,7 @@ pub fn record(
     applied: &mut Applied,
     report: &mut ServiceReport,
 ) -> Result<Outcome, Problem> {
+    stale_readers::restart(scope, record, report);
     let noted = touches::note(scope, plan, record, applied);
     plan.vetoes.add(Source::Record, Extent::LeftOut, noted.err());
     // Check the containers that the run has not touched. A compose service that the record does not

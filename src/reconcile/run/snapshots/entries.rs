@@ -42,7 +42,7 @@ pub fn entries(
             is_partial: snapshot.is_partial(&tied),
             empty_left_out: &scan.empty_left_out & &tied.places,
             is_live: snapshot.method == Method::Live,
-            ..copy::plan(part, record.release, now)
+            ..copy::plan(part, record.release, now)?
         });
     }
     Ok(copies)

@@ -62,6 +62,13 @@ impl Model<'_> {
         }
         paths.into_iter().map(plain).collect()
     }
+
+    /// The same as paths, with the engine's socket if compose mounts that for `use_api_socket`.
+    pub fn mounted_paths(&self, service: ServiceView<'_>) -> Vec<PathBuf> {
+        let mut paths = Vec::from_iter(self.host_sources(service).into_iter().map(PathBuf::from));
+        paths.extend(service.uses_api_socket().then(|| "/var/run/docker.sock".into()));
+        paths
+    }
 }
 
 /// The file that an entry of `security_opt` names. Compose reads it when it creates a container,
