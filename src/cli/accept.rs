@@ -45,6 +45,12 @@ Accepting that lets all services follow the branch.
 It lets renew delete a container that has a database outside every mount. That
 consent holds for good, for that path of that compose service.
 
+It allows a start on an empty volume in place of one that has vanished, the
+start of a stack whose folder already runs under another project name, and the
+changes that wait after a loss of the state.
+
+A consent to move data ends if the old container starts again before the change.
+
 It forgets the lost sites of the service, until they answer again.
 
 A commit can accept an edited mount, a renamed project, a changed network, such

@@ -194,13 +194,16 @@ fn write(
 ) -> Result<Option<OwnStack>, Problem> {
     Draft::check_place(file, draft.earlier)?;
     let own = OwnStack::beside(clients, draft)?;
+    // A configuration from an address can be written before the host has an engine.
+    let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
+    draft.running = running.unwrap_or_default();
     match args.operand() {
         Some(url) => {
             init::from_url(clients.exec.as_ref(), &clone_request(url, args, draft), draft)?;
             // On a host the takeover is typed in the other clone.
             let file = if own.is_some() { file.clone() } else { ConfigFile::named(&draft.path) };
             let takeover = selection(&file, None, args, &[REPLACE, DIR, BRANCH]);
-            init::note_other_clones(clients, &takeover, draft);
+            init::note_other_clones(&takeover, draft);
             init::review_running(clients, draft)?;
         }
         None => init::from_host(clients, &sys::env::current_dir(), draft)?,

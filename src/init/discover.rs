@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use super::draft::Draft;
 use super::entry::{DraftService, service_name};
 use super::selection::Selection;
-use super::{patterns, profiles, sops, variables};
+use super::{patterns, profiles, running_names, sops, variables};
 use crate::init::discover::tree::is_hidden;
 use doco_cd::Deployment;
 use renew_base::problem::{Cause, Problem};
@@ -88,6 +88,7 @@ pub fn add_services(tree: &Tree, top_service_name: &str, draft: &mut Draft) -> R
         );
     }
     scan.note_idle(&explained, draft);
+    running_names::adopt(tree, draft);
     hosts::assign(tree, &sys::env::hostname(), draft);
     variables::configure(tree, draft);
     profiles::configure(tree, draft)?;

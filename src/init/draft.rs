@@ -15,7 +15,7 @@ use renew_base::sys;
 use renew_base::sys::container;
 use renew_base::sys::disk::files::Files;
 use renew_base::sys::disk::fs::real;
-use renew_clients::docker::engine::DEFAULT_HOST;
+use renew_clients::docker::engine::{Container, DEFAULT_HOST};
 use renew_clients::docker::own_container::require_same;
 use renew_clients::git::{self, Git};
 use renew_core::config::discover::{as_if_committed, with_working_tree};
@@ -45,6 +45,9 @@ pub struct Draft {
     /// The way to the remote of a clone that exists.
     #[serde(skip)]
     pub keys: Keys,
+    /// The containers that run on this host.
+    #[serde(skip)]
+    pub running: Vec<Container>,
     /// The files that were made for it, and are of no use without it.
     #[serde(skip)]
     pub(super) made: Vec<PathBuf>,

@@ -8,19 +8,13 @@ use super::selection::Selection;
 use renew_base::sys::container::{self, Access, OwnMount};
 use renew_base::sys::disk::fs::real;
 use renew_base::text::sanitize::shell_word;
-use renew_clients::connections::Clients;
 
 /// Notes those stacks, with the command that takes them over. A host without an engine has none.
-pub fn note_other_clones(
-    clients: &Clients<'_>,
-    selection_without_url: &Selection,
-    draft: &mut Draft,
-) {
-    let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
-    let Some((running, loaded)) = running.zip(draft.load().ok()) else { return };
+pub fn note_other_clones(selection_without_url: &Selection, draft: &mut Draft) {
+    let Ok(loaded) = draft.load() else { return };
     let top = real(&loaded.config.repo.dir);
     let mut by_tree: BTreeMap<PathBuf, BTreeSet<&str>> = BTreeMap::new();
-    for container in running.iter().filter(|it| !it.is_renew()) {
+    for container in draft.running.iter().filter(|it| !it.is_renew()) {
         let Some(directory) = container.working_dir.as_deref().map(Path::new) else { continue };
         let tree = draft.services.iter().find_map(|service| {
             let is_same_project = draft.projects.get(service.main()) == Some(&container.project);

@@ -17,6 +17,7 @@ mod output;
 mod patterns;
 mod profiles;
 mod running;
+mod running_names;
 mod selection;
 mod settle;
 mod sops;

@@ -70,9 +70,8 @@ pub fn review(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
 /// # Errors
 /// Fails if renew is asked to stop.
 pub fn review_running(clients: &Clients<'_>, draft: &mut Draft) -> Result<(), Problem> {
-    let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
-    let mut projects = running.into_iter().flatten().map(|container| container.project);
-    if projects.any(|project| draft.projects.values().any(|own| *own == project)) {
+    let mut projects = draft.running.iter().map(|container| &container.project);
+    if projects.any(|project| draft.projects.values().any(|own| own == project)) {
         for report in plan(clients, draft)?.services {
             if report.actions.iter().any(|action| action.image.running.is_some()) {
                 note_findings(&report, draft);

@@ -13,8 +13,10 @@ pub mod handover_sequence;
 pub mod obstacles;
 pub mod overlap;
 pub mod quorum_gate;
+pub mod used_mounts;
 pub mod values;
 pub mod vanished;
+pub mod vanished_volumes;
 pub mod vetoes;
 pub mod window;
 
@@ -27,11 +29,12 @@ mod networks;
 mod parents;
 mod paths;
 mod providers;
+mod same_folder;
 
 use claims::{addresses, names, ports};
 use lookup::Candidate;
 use renew_base::problem::{Cause, Problem};
-use renew_core::decide::plan::{Action, Resource};
+use renew_core::decide::plan::{Action, Refusal, Resource};
 
 pub use claims::holders::may_be_held;
 pub use claims::{Claim, claimed, claims_of, keeps, may_get, needed};
@@ -55,6 +58,11 @@ impl Preflight<'_> {
         // An existing container that is only started needs nothing but the sources of its mounts.
         for action in self.actions.iter().filter(|action| action.starts_again()) {
             blocked.extend(vanished::check_start(self, action)?.map(|found| (action.key(), found)));
+            if let Some(candidate) = self.candidate(action)
+                && let Some(found) = vanished_volumes::check(self, &candidate)?
+            {
+                blocked.insert(candidate.key, found);
+            }
         }
         // A compose service that needs the container of a blocked one is blocked too. Repeat until
         // the whole chain is found.
@@ -83,6 +91,8 @@ impl Preflight<'_> {
             return Ok(obstacle);
         }
         let of_all = [
+            vanished_volumes::check,
+            same_folder::check,
             drivers::check_dropped,
             images::check_platform,
             networks::check,
@@ -97,6 +107,20 @@ impl Preflight<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Lists the first starts that wait because their folder runs under another project name, accepted
+    /// or not.
+    ///
+    /// # Errors
+    /// When the engine does not answer.
+    pub fn second_copies(&self) -> Result<Vec<Refusal>, Problem> {
+        let mut refusals = Vec::new();
+        for stack in &self.stacks.list {
+            refusals
+                .extend(same_folder::twins(self, stack)?.iter().map(same_folder::Twin::refusal));
+        }
+        Ok(refusals)
     }
 
     /// Replaces the engine's refusal to start a container by a problem that names the holder of

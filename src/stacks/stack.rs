@@ -19,6 +19,7 @@ pub mod providers;
 pub mod recorded;
 pub mod renamed_projects;
 pub mod respell;
+pub mod same_folder;
 pub mod secrets;
 pub mod selection;
 pub mod settings;

@@ -132,10 +132,12 @@ mod data_guards {
     mod orphans;
     pub mod project_rename;
     pub mod sqlite_stack;
+    mod stale_copies;
     mod stopped_orphans;
     mod unmounted;
     mod unmounted_cases;
     pub mod vanished_mounts;
+    mod vanished_volumes;
 }
 mod faults {
     pub mod attempts;
@@ -411,6 +413,7 @@ mod start_first {
 }
 mod state_place {
     mod host;
+    mod loss;
     mod main_cases;
     mod moves;
 }
@@ -423,6 +426,7 @@ mod takeover {
     pub mod leave;
     pub mod old_tool;
     mod other_clone;
+    mod other_name;
 }
 mod team {
     pub mod guide;

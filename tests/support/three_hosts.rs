@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
@@ -48,7 +49,10 @@ impl ThreeHosts {
         sandbox.publish("web:1");
         hosts.push("1", 0);
         for host in HOSTS {
-            sandbox.git(sandbox.root(), &["clone", "-q", "remote.git", &format!("{host}/tree")]);
+            // On one engine, a clone of the same address would be a second copy of the stack.
+            let remote = format!("remote-{host}.git");
+            symlink("remote.git", sandbox.root().join(&remote)).expect("a link");
+            sandbox.git(sandbox.root(), &["clone", "-q", &remote, &format!("{host}/tree")]);
             hosts.configure(host, &json!({}));
         }
         hosts.converge();

@@ -280,6 +280,13 @@ pub fn listed(reference: &str) -> Option<String> {
     Reference::parse(reference).ok()?.named().map(Named::listed)
 }
 
+/// The repository of an `image`, without its registry: the same program is often served by several.
+pub fn repository_of(image: &str) -> String {
+    let parsed = Reference::parse(image).ok();
+    let repository = parsed.as_ref().and_then(Reference::named).map_or(image, Named::repository);
+    repository.strip_prefix("library/").unwrap_or(repository).to_owned()
+}
+
 #[cfg(test)]
 mod tests;
 

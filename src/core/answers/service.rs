@@ -437,9 +437,10 @@ fn at(head: &Head, compared: &Compared, record: &Record, position: &Position) ->
             return Position::Failed(message.clone(), Prospect::Retried);
         }
         Position::Failed(_, Prospect::Blocked) => {
-            // A consent is stored as a fingerprint, which begins with the word of its kind.
+            let blocking =
+                [RefusalKind::WrittenFile, RefusalKind::VolumeVanished, RefusalKind::RunsAlready];
             let mut new = record.accepted.difference(&compared.accepted);
-            new.any(|fingerprint| fingerprint.starts_with(RefusalKind::WrittenFile.name()))
+            new.any(|fingerprint| blocking.iter().any(|kind| kind.has_fingerprint(fingerprint)))
         }
         _ => false,
     };

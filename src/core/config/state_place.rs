@@ -87,6 +87,17 @@ impl StatePlace {
         state.file_name() == self.outside.file_name()
     }
 
+    /// Returns true if `.renew` is a link that leads nowhere, or to a `state` that has not made it. A state
+    /// gets its [`TREE_FILE`] before the link.
+    pub fn links_to_no_claimed_state(&self, state: &Path) -> bool {
+        if !self.is_named_after_tree(state) || state.join(TREE_FILE).exists() {
+            return false;
+        }
+        let Ok(target) = self.link.read_link() else { return false };
+        let target = normal(&self.tree.join(target));
+        target == state || !target.exists()
+    }
+
     /// The state directory that the link stands for, if it stands for any.
     fn linked(&self) -> Option<PathBuf> {
         let target = normal(&self.tree.join(self.link.read_link().ok()?));

@@ -177,7 +177,9 @@ impl WaitsFor {
             Hold(_) => WaitsFor::Follow,
             Repaired => WaitsFor::Image,
             Approval(_) => WaitsFor::Approval,
-            Rename(_) | EmptyHeir(_) | SharedImage(_) | Upgrade(_) | HostFile => WaitsFor::Accept,
+            Rename(_) | EmptyHeir(_) | SharedImage(_) | Upgrade(_) | HostFile | LostState(_) => {
+                WaitsFor::Accept
+            }
             Window(_) => WaitsFor::Window,
             Pause => WaitsFor::Pause,
             LeaseSlot => WaitsFor::Peers,

@@ -259,7 +259,7 @@ fn effect_of(why: &Why) -> EffectiveVersion {
         Rename(_) | SharedFile(_) | Unusable(_) | Build | Download | Rollback | Window(_)
         | Pause | Job(_) | LeaseSlot | Down | Approval(_) | Tool(..) | Stop(_) | NeededBy(_)
         | Dependency(_) | StartOutage(_) | EmptyHeir(_) | SharedImage(_) | Repaired
-        | Upgrade(_) | HostFile => EffectiveVersion::Stays,
+        | Upgrade(_) | HostFile | LostState(_) => EffectiveVersion::Stays,
         MissingImage(_) | Frozen | Obstacle => EffectiveVersion::Blocked,
         Age | Pull => EffectiveVersion::KeepsImage,
     };

@@ -3,6 +3,7 @@
 //!
 //! A service has this file only while it has jobs. Its writers hold the lock of its jobs.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -58,6 +59,10 @@ pub struct Job {
     pub last_success: Option<JobSuccess>,
     /// The reason why it needs a human, until it next succeeds.
     pub alarm: Option<JobAlarm>,
+    /// The named volumes and host paths that its containers have mounted. `None` until its first start,
+    /// and in the file of a renew that did not note them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mounted: Option<BTreeSet<String>>,
 }
 
 /// A run that has not been judged.
@@ -197,7 +202,15 @@ impl Job {
             last: None,
             last_success: None,
             alarm: None,
+            mounted: None,
         }
+    }
+
+    /// Returns true if a container of it is known to have started.
+    pub fn has_run(&self) -> bool {
+        self.running.is_some()
+            || self.last_success.is_some()
+            || self.last.as_ref().is_some_and(|run| run.exit_code.is_some())
     }
 
     /// Takes the `schedule` of the release. A new one counts from now on, but a run that is owed

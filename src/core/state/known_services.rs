@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::loss::StateLoss;
 use super::storage::dir::{STACKS_MAX, StateDir};
 use super::storage::file;
 use super::storage::file::StateFile;
@@ -109,6 +110,7 @@ pub fn save(state: &StateDir, path: &Path, names: BTreeSet<String>) -> Result<()
 /// # Errors
 /// Fails if a file cannot be renamed.
 pub fn rename(state: &StateDir, old: &ServiceLock, new: &ServiceLock) -> Result<(), Problem> {
+    StateLoss::rename(state, old.service(), new.service())?;
     for (from, to) in files_of(state, old.service()).iter().zip(files_of(state, new.service())) {
         file::rename(from, &to)?;
     }

@@ -12,6 +12,7 @@ pub mod images;
 pub mod jobs;
 pub mod known_services;
 pub mod leases;
+pub mod loss;
 pub mod outdated;
 pub mod pause;
 pub mod record;

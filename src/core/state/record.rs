@@ -488,6 +488,7 @@ mod tests {
             include_str!("../../../tests/golden/service-record-v1-in-force.json"),
             include_str!("../../../tests/golden/service-record-v1-consent.json"),
             include_str!("../../../tests/golden/service-record-v1-open-refusals.json"),
+            include_str!("../../../tests/golden/service-record-v1-old-containers.json"),
             include_str!("../../../tests/golden/service-record-v1-networks.json"),
             include_str!("../../../tests/golden/service-record-v1-move-over.json"),
             include_str!("../../../tests/golden/service-record-v1-conduct.json"),

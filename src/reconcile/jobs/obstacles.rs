@@ -7,12 +7,14 @@ use std::path::Path;
 use crate::observe::condition::was_stopped_on_purpose;
 use crate::observe::health::{examination::Depth, of_service};
 use crate::observe::images::local_image::is_here;
+use crate::preflight::vanished_volumes::VanishedVolumes;
 use crate::sites::changes::is_changing;
 use renew_base::problem::Problem;
 use renew_clients::connections::Clients;
 use renew_clients::docker::engine::{Container, State};
 use renew_core::config::{Mode, Service};
 use renew_core::decide::answers::Health;
+use renew_core::decide::next_command::NextCommand;
 use renew_core::decide::plan::{ServiceKey, StopTool};
 use renew_core::state::jobs::{Job, Jobs};
 use renew_core::state::{CopyStage, Record, ServiceRecord, StateDir, pause};
@@ -43,6 +45,11 @@ pub enum Obstacle {
     Itself(String),
     Image,
     DecryptedFiles,
+    /// A volume that it mounts has vanished.
+    Volume {
+        name: String,
+        service: String,
+    },
     /// A person or a backup tool has stopped this compose service.
     Stop(String),
     /// This compose service does not work.
@@ -67,6 +74,11 @@ impl fmt::Display for Obstacle {
             Obstacle::Itself(name) => write!(out, "the end of its run in {name}"),
             Obstacle::Image => write!(out, "a sync to bring back its image"),
             Obstacle::DecryptedFiles => write!(out, "a sync to decrypt its files"),
+            Obstacle::Volume { name, service } => write!(
+                out,
+                "volume {name}, which has vanished from this host, or for {} to allow an empty one",
+                NextCommand::Accept.command(service)
+            ),
             Obstacle::Stop(name) => write!(out, "{name}, which was stopped on purpose"),
             Obstacle::Dependency(name) => write!(out, "{name}, which does not work"),
         }
@@ -93,6 +105,9 @@ pub(super) fn find(
     }
     if !is_here(clients, &job.image_id)? {
         return Ok(Some(Obstacle::Image));
+    }
+    if let Some(obstacle) = vanished_volume(situation, job)? {
+        return Ok(Some(obstacle));
     }
     containers.retain(Container::is_of_a_service);
     for project in record.projects.keys().filter(|it| **it != key.project) {
@@ -135,6 +150,18 @@ fn in_state(
     } else {
         None
     })
+}
+
+/// Finds a volume that the start of a `job` would create anew, although a container has used it.
+fn vanished_volume(
+    Situation { clients, service, state, record, .. }: &Situation<'_>,
+    job: &ServiceRecord,
+) -> Result<Option<Obstacle>, Problem> {
+    let service = service.name.as_str();
+    let mounted = Model::new(&job.definition).volumes_created_empty(ServiceView::recorded(job));
+    let volumes = VanishedVolumes { engine: clients.engine()?, state, service, record };
+    let first = volumes.in_the_way(&mounted)?.into_iter().next();
+    Ok(first.map(|name| Obstacle::Volume { name, service: service.to_owned() }))
 }
 
 /// Finds a compose service in the stack of a job whose container is paused, or stopped on purpose.

@@ -8,6 +8,7 @@ use crate::apply::job::JobContainers;
 use crate::observe::engine_outage::{SETTLING, is_up_since};
 use crate::observe::jobs::{ended_run, is_overdue, lost_run};
 use crate::observe::last_output::evidence;
+use crate::preflight::used_mounts;
 use renew_base::problem::Problem;
 use renew_base::secrets;
 use renew_clients::connections::Clients;
@@ -125,6 +126,8 @@ impl<'a> Tending<'a> {
             && seen.state != State::Created
         {
             let job = &mut self.jobs.all[index];
+            job.mounted =
+                Some(&used_mounts::of_job(job, record) | &used_mounts::names_of(released));
             job.begin(container.id.as_str(), seen.started_at.unwrap_or(began));
             // The engine's clock may be behind.
             job.served_until = job.served_until.max(began);

@@ -15,7 +15,7 @@ use crate::run::resolve_only;
 use crate::run::scope::RunScope;
 use crate::run::targets::consent::{open_refusals, stake_of, unplanned_refusals};
 use crate::run::targets::files::written_files;
-use crate::run::targets::{Target, networks};
+use crate::run::targets::{Target, blocked_starts, lost_state, networks, stale_copies};
 use renew_base::problem::{Cause, Problem};
 use renew_base::secrets::{self, hide};
 use renew_clients::connections::Clients;
@@ -113,6 +113,8 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<
     if let Some(problem) = &target.stacks.resolve_error {
         return Err(problem.clone());
     }
+    // What was accepted before the old containers last started is accepted anew.
+    stale_copies::end_consents(scope, &mut record)?;
     let service = Arc::clone(&target.service);
     let mut observation = target.observe(scope.with(&service), &record, &[].into())?;
     let open = open_refusals(scope.with(&service), &target, &observation, &record.accepted);
@@ -123,6 +125,9 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<
     observation.observed.stopped.clear();
     let shown = seen.map(|_| &open[..]);
     let mut refusals = in_the_way(scope, &target, &observation, &record, shown)?;
+    if seen.is_none() {
+        refusals.extend(blocked_starts::refusals(scope, &target, &observation, &record)?);
+    }
     refusals.iter_mut().for_each(|refusal| target.add_facts_to(&mut refusal.description));
     // Privileges that the configuration forbids cannot be accepted. They are an error if there is
     // nothing else, and otherwise a warning.
@@ -142,7 +147,8 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<
     let (before, now): (Vec<Refusal>, Vec<Refusal>) =
         refusals.into_iter().partition(|refusal| record.accepted.contains(&refusal.fingerprint));
     record.accepted.extend(now.iter().map(|refusal| refusal.fingerprint.clone()));
-    let now = [now, spared::release(&target, &observation, &mut record)].concat();
+    stale_copies::note(scope, &target, &observation, &mut record)?;
+    let mut now = [now, spared::release(&target, &observation, &mut record)].concat();
     // The next run need not wait for the same failure again.
     record.slow_searches.clone_from(&observation.record.slow_searches);
     // A commit can accept a refusal too. Such consent ends here, so that no later commit can take
@@ -151,6 +157,9 @@ fn store(cx: &Context<'_>, service: &Service, seen: Option<&AsShown>) -> Result<
     record.consent.request = None;
     record.consent.open.clear();
     cx.state.store(&lock, &record)?;
+    if seen.is_none() {
+        now.extend(lost_state::accept(scope, &target.stacks)?);
+    }
     Ok(Accepted { now, before, forgotten: forget_lost_sites(cx, service.name.as_str())? })
 }
 

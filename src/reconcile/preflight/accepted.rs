@@ -4,7 +4,7 @@
 //! another folder. Such a refusal is a `Refusal`. The record (the service's state file) stores each
 //! acceptance as the fingerprint of its refusal. An acceptance must not cover a later change, so it
 //! ends when its refusal is gone. The acceptance of a moved mount also ends when the old version
-//! returns to the old place. Only that of a database in a container's own layer holds for good.
+//! runs on the old place again. Only that of a database in a container's own layer holds for good.
 
 use std::collections::BTreeSet;
 
@@ -64,6 +64,7 @@ pub fn still_accepted(
 pub fn keep_only(record: &mut Record, remain: BTreeSet<String>) {
     let ended = record.accepted.difference(&remain);
     record.disposable_databases.extend(ended.filter_map(|it| Database::lasting_consent(it)));
+    record.consent.old_containers.retain(|fingerprint, _| remain.contains(fingerprint));
     record.accepted = remain;
 }
 
@@ -76,7 +77,11 @@ pub fn use_mounts(record: &mut Record, key: &ServiceKey) {
 /// Ends the acceptances that a compose service has used to move its mounts, because its old version
 /// is about to run again. Nobody has agreed to leave behind what that version writes from then on.
 pub fn end_used_mounts(record: &mut Record, key: &ServiceKey) {
-    let mut ended = used_mounts(record, key);
+    end(record, used_mounts(record, key));
+}
+
+/// Takes some acceptances back.
+pub fn end(record: &mut Record, mut ended: BTreeSet<String>) {
     let consent = &mut record.consent;
     // An acceptance that was given in a commit covers its refusals as a whole, so they all end.
     if let Some(given) = consent.given.as_ref().filter(|it| !it.refusals.is_disjoint(&ended)) {

@@ -6,6 +6,7 @@
 
 use super::claims::holders::mounting;
 use super::lookup::{Candidate, Preflight};
+use super::same_folder;
 use renew_base::problem::{Cause, Problem};
 use renew_clients::docker::engine::State;
 use renew_clients::docker::swarm;
@@ -38,6 +39,7 @@ pub(super) fn check(
             && !other.project.is_empty()
             && other.project != *project
             && !preflight.is_leaving(&other.id)
+            && !same_folder::is_accepted(preflight, project, &other.project)
             && data.iter().all(|place| theirs.contains(place))
     });
     let Some(twin) = twin else { return Ok(None) };

@@ -7,17 +7,16 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-
 use super::lookup::{Candidate, Preflight};
+use super::used_mounts;
 use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::fs::real;
 use renew_base::sys::disk::host_path::is_gone;
 use renew_clients::docker::engine::{Container, ContainerMount, Engine, State};
 use renew_core::decide::plan::{Action, MountSource};
 use renew_core::state::ServiceRecord;
+use renew_stacks::model::inside;
 use renew_stacks::model::views::ServiceView;
-use renew_stacks::model::{Model, inside};
 
 /// Reports a vanished source that the service had, and that the new containers would mount.
 ///
@@ -27,7 +26,7 @@ pub(super) fn check(
     preflight: &Preflight<'_>,
     candidate: &Candidate<'_>,
 ) -> Result<Option<Problem>, Problem> {
-    let mut earlier_mounts = earlier_sources(preflight, candidate);
+    let mut earlier_mounts = earlier_sources(preflight, candidate)?;
     // The sources of the service's other containers count too. If docker made an empty folder for
     // this container, the others would take that folder for their share.
     let others = preflight.observation.containers.iter().filter(|c| c.state != State::Created);
@@ -99,24 +98,28 @@ pub fn devices(version: &ServiceRecord) -> impl Iterator<Item = PathBuf> {
 /// Lists the sources that the containers of a compose service mount. If it has no containers, lists
 /// those of its current release that lie outside the working tree: somebody who removes both a
 /// container and its folder in the tree wants a fresh start.
-fn earlier_sources(preflight: &Preflight<'_>, candidate: &Candidate<'_>) -> Vec<MountSource> {
+fn earlier_sources(
+    preflight: &Preflight<'_>,
+    candidate: &Candidate<'_>,
+) -> Result<Vec<MountSource>, Problem> {
     let containers = preflight.observation.containers_of(&candidate.key);
     let mut containers = containers.filter(|c| c.state != State::Created).peekable();
     if containers.peek().is_some() {
         let sources = containers.flat_map(|container| &container.mounts).filter_map(source_of);
-        return sources.map(|source| without_links(&source)).collect();
+        return Ok(sources.map(|source| without_links(&source)).collect());
     }
     // The record also shows a change that is not verified yet as if it were deployed.
     // Its container has never started here, so it has mounted nothing.
     let is_proven = !preflight.observation.unverified.contains(&candidate.key);
-    let past = preflight.observation.record.service(&candidate.key).filter(|_| is_proven);
-    let definition = past.map_or(&Value::Null, |past| &past.definition);
-    let mut recorded = Model::new(definition).mounts(ServiceView::of(definition)).declared;
-    recorded.extend(past.into_iter().flat_map(|past| past.other_mounts()));
-    let mut sources: Vec<MountSource> = recorded.values().map(without_links).collect();
+    let Some((cx, service)) = preflight.in_pass.filter(|_| is_proven) else {
+        return Ok(Vec::new());
+    };
+    let record = &preflight.observation.record;
+    let recorded = used_mounts::of_release(&cx.state, service, record, &candidate.key)?;
+    let mut sources: Vec<MountSource> = recorded.iter().map(without_links).collect();
     let root = preflight.worktree_root;
     sources.retain(|it| !matches!(it, MountSource::Bind(path) if inside(path, root).is_some()));
-    sources
+    Ok(sources)
 }
 
 /// Returns true if `source` is `earlier`, or a path below an `earlier` that has vanished.

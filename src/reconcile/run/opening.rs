@@ -27,7 +27,7 @@ use super::finish::summary;
 use super::plan::Plan;
 use super::rollback::probation;
 use super::scope::RunScope;
-use super::targets::{Target, consent, inherited, settled, started_by_hand};
+use super::targets::{Target, consent, inherited, settled, stale_copies, started_by_hand};
 use crate::observe::Observation;
 use crate::observe::health::waived_checks;
 use crate::report::ServiceReport;
@@ -66,6 +66,10 @@ pub fn open(
     let earlier_settings = record.settings.latest.clone();
     let earlier_request = record.consent.request.clone();
 
+    // A rollback starts the old containers on purpose, and may have to go forward again.
+    if !scope.is_rollback() {
+        stale_copies::end_consents(scope, record)?;
+    }
     let mut opening = draft(scope, record)?;
     let Plan { target, observation, actions, .. } = &opening.plan;
     let service = Arc::clone(&target.service);
@@ -78,6 +82,7 @@ pub fn open(
         Applied { skipped_rollbacks, earlier_settings, earlier_request, ..opening.applied };
 
     let scope = scope.with(&service);
+    stale_copies::note(scope, &opening.plan.target, &opening.plan.observation, record)?;
     review_checks(scope, &mut opening.plan, record)?;
     opening.plan.ask_gate(scope)?;
     Ok(opening)

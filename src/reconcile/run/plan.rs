@@ -15,7 +15,7 @@ use super::check::Check;
 use super::ports::Ports;
 use super::scope::RunScope;
 use super::targets::files::stack_files::KeptFiles;
-use super::targets::{Target, predecessors};
+use super::targets::{Target, lost_state, predecessors};
 use crate::observe::Observation;
 use crate::observe::health::waived_checks::needed_by;
 use crate::preflight::handover_sequence::InnerHandover;
@@ -163,6 +163,9 @@ impl Plan {
         let gate = GateMemory::new(record.local_url_answered.clone());
         let snapshot = SnapshotProspect::new(scope, record, &seen);
         let actions = wanted(scope, &target, &seen);
+        // The same goes for the changes that wait after a loss of the state.
+        let state_loss = lost_state::problem(scope, &target.found_waits, &actions);
+        vetoes.add(Source::Resolve, Extent::LeftOut, state_loss);
         Plan {
             target,
             observation: seen,

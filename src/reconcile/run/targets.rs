@@ -21,6 +21,7 @@
 
 mod abandoned;
 mod approval;
+pub mod blocked_starts;
 pub mod consent;
 pub mod difference;
 pub mod fallback;
@@ -30,6 +31,7 @@ pub mod images;
 pub mod inherited;
 mod jobs;
 mod listed_ids;
+pub mod lost_state;
 mod needed;
 pub mod networks;
 mod observed_waits;
@@ -41,6 +43,7 @@ pub mod roles;
 pub mod settings;
 pub mod settled;
 mod spared;
+pub mod stale_copies;
 pub mod started_by_hand;
 mod tied;
 mod unfinished;
@@ -66,10 +69,10 @@ use renew_core::config::Service;
 use renew_core::decide::effective_version::{Decision, EffectiveVersion, WaitList, Waiter, Why};
 use renew_core::decide::needs::{DECLARED, Graph};
 use renew_core::decide::plan::{
-    Action, Changes, Desired, Observed, Refusal, ServiceKey, plan, refuse_for, ties,
+    Action, Changes, Desired, Observed, ServiceKey, plan, refuse_for, ties,
 };
 use renew_core::decide::quarantine::Released;
-use renew_core::state::{OrderStage, Record};
+use renew_core::state::Record;
 use renew_stacks::source::unmoved::Unmoved;
 use renew_stacks::source::worktree::Moving;
 use renew_stacks::stack::desired::read_desired;
@@ -112,7 +115,7 @@ pub struct Target {
     /// The written files that are configuration.
     pub git_wins: git_wins::Writers,
     /// The refusals to start a renamed compose service without its data, as of the latest observation.
-    abandoned: Vec<Refusal>,
+    abandoned: abandoned::Abandoned,
     /// The databases that would be deleted with their containers, as of the latest observation.
     pub unmounted: unmounted::Unmounted,
     /// Details on changed networks from the latest observation, for the text of a refusal.
@@ -134,7 +137,7 @@ impl Target {
         if let Some(fallback) = &self.fallback {
             actions = fallback.put_off(actions, &self.desired, &memory, observation);
         }
-        refuse_for(&mut actions, &self.abandoned, &self.desired, &memory);
+        refuse_for(&mut actions, &self.abandoned.refusals, &self.desired, &memory);
         actions
     }
 
@@ -176,7 +179,7 @@ impl Target {
         cx.worktree.diff().learn_git_wins(scope.name(), git_wins.keys().cloned().collect());
         let mut target = Target {
             git_wins,
-            abandoned: Vec::new(),
+            abandoned: abandoned::Abandoned::default(),
             unmounted: unmounted::Unmounted::default(),
             service: Arc::clone(service),
             directories: folders::with_former(scope, &stacks, record),
@@ -196,7 +199,8 @@ impl Target {
             to_be_pulled: BTreeSet::new(),
         };
         // First come the waits of the whole service, which `read_desired` passes to the planner.
-        target.find_waits_of_all(scope, record);
+        let loss = lost_state::reason(scope)?;
+        target.found_waits = waits::of_all(scope, &target.stacks, record, loss.clone());
         target.check_window(scope, record)?;
         // A newer commit is still being downloaded, so this one is out of date.
         if cx.clients.awaits_download.get() && target.found_waits.of_all().is_none() {
@@ -213,6 +217,7 @@ impl Target {
             takeover::take_over(cx, service, &target.stacks, &target.desired, record)?;
             takeover::hand_built::note(cx, service, &target.stacks, record)?;
         }
+        lost_state::hold_first_starts(&target.desired, record, loss, &mut target.found_waits);
         // Another version of compose may print an unchanged definition differently.
         respell(cx.clients, record, &target.stacks, &target.desired)?;
         shared_files::review(
@@ -225,17 +230,6 @@ impl Target {
         encrypted_files::enter(scope, &target.stacks, record, &mut target.desired);
         target.choose_fallback(scope, record, None)?;
         Ok(target)
-    }
-
-    fn find_waits_of_all(&mut self, scope: RunScope<'_>, record: &Record) {
-        if let Some(part) = self.stacks.unusable() {
-            self.found_waits.add(Waiter::All, Why::Unusable(part));
-        } else if scope.is_beside_build() {
-            self.found_waits.add(Waiter::All, Why::Build);
-        } else if record.order_stage() == Some(&OrderStage::Open) {
-            // A `renew rollback` has been ordered, and has not begun yet.
-            self.found_waits.add(Waiter::All, Why::Rollback);
-        }
     }
 
     /// Observes containers and images, as if the `unpulled` tags had not moved in their registries.

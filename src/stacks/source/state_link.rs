@@ -13,6 +13,9 @@ use renew_base::sys::threads::mutex::locked;
 use renew_clients::git::{self, Git};
 use renew_core::config::Config;
 use renew_core::config::state_place::{LINK, StatePlace, TREE_FILE, tree_of};
+use renew_core::state::StateDir;
+use renew_core::state::loss::StateLoss;
+use renew_core::state::repository::commits;
 
 /// The file that tells a copy of a state from one that has been in use.
 pub const ARRIVING_FILE: &str = "arriving";
@@ -22,7 +25,7 @@ pub const ARRIVING_FILE: &str = "arriving";
 ///
 /// # Errors
 /// Fails if a state has appeared in the tree since the configuration was loaded, as on a disk that is
-/// mounted late.
+/// mounted late. Also fails if the link shows the loss of a state, and that cannot be noted.
 pub fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
     static TURN: Mutex<()> = Mutex::new(());
     let state = &config.state_dir;
@@ -35,10 +38,33 @@ pub fn restore(config: &Config, git: &Git<'_>) -> Result<(), Problem> {
         let message = format!("the state is in {found}, but this process has begun with {own}");
         return Err(Problem::setup(Cause::StateDir, message, "start renew again"));
     }
+    if shows_loss(config) {
+        StateLoss::note(&StateDir::at(state))?;
+    }
     if let Err(cause) = claim(place, state).and_then(|()| link(place, state, git)) {
         log::debug!("cannot link {} to the state: {cause}", place.link.display());
     }
     Ok(())
+}
+
+/// Finds the loss of an earlier state, whether it has been noted or only the link shows it so far.
+///
+/// # Errors
+/// Fails if the note is unreadable or too new.
+pub fn loss(config: &Config) -> Result<Option<StateLoss>, Problem> {
+    if config.state_place.is_none() {
+        return Ok(None);
+    }
+    let noted = StateLoss::of(&StateDir::at(&config.state_dir))?;
+    Ok(noted.or_else(|| shows_loss(config).then(StateLoss::default)))
+}
+
+/// Returns true if the tree has the link to a state, and no pass has used the state that is in force.
+fn shows_loss(config: &Config) -> bool {
+    let state = &config.state_dir;
+    config.state_place.as_ref().is_some_and(|place| place.links_to_no_claimed_state(state))
+        // A state that has just moved out of the tree is not claimed yet either.
+        && commits::first_run(&StateDir::at(state)).is_none()
 }
 
 /// The name that a folder in the place of the link has while it is deleted.

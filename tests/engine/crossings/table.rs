@@ -154,6 +154,7 @@ pub const WITHOUT_ROW: &[(&[&str], &str)] = &[
         "it takes a rename with an anonymous volume, as the histories of writers have",
     ),
     (&["Upgrade"], "it takes the record of an earlier release, as `make upgrades` has"),
+    (&["LostState"], "it takes a host without `state_dir`, and holds as a window does"),
     (&["Repaired"], "it holds only the container of renew itself"),
     (&["Retry"], "it is a quarantine with an end"),
     (&["StartOutage"], "nothing starts meanwhile"),

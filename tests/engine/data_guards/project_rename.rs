@@ -152,6 +152,9 @@ fn a_failed_project_rename_is_rolled_back_to_the_old_name() {
     sandbox.only_changed(&before, &[]);
     let good = stack.replace("web:1\n", "web:2\n");
     sandbox.commit(&[("SANDBOX-old/compose.yaml", &name(&good))], "It lives");
+    // The old project has run on its volumes again, so a copy of them would be out of date.
+    sandbox.plan_then_sync(3).result("app", "refused");
+    sandbox.renew(["accept", "app"]).expect(0);
     sandbox.plan_then_sync(0);
     assert_eq!(projects(&sandbox), ["db-new", "web-new"]);
     sandbox.settled();

@@ -423,8 +423,10 @@ causes! {
         DeviceDropped = "device_dropped" in Refused: "Install compose 2.30 or newer.";
         /// The address or context names no local Unix socket.
         DockerContext = "docker_context", DockerHost = "docker_host" in Host: "Set `docker.host`.";
-        /// The stack runs under another project name, on the same data.
+        /// The stack [runs under another project name](rules/refusals.md#a-stack-that-runs-under-another-name), from the same folder or on the same data.
         RunsAlready = "runs_already" in Blocked: "Set `compose_project_name` to that name.";
+        /// The state that `.renew` led to [is gone](moving.md#restore-after-loss-of-state), and with it any hold or quarantine.
+        StateLost = "state_lost" in Refused: "Read `renew plan`, then run `renew accept NAME`.";
         /// The subnet overlaps another, or docker has none left.
         SubnetTaken = "subnet_taken" in Blocked: "Choose another, or remove unused networks.";
         /// Something else created a network of that name, and compose before 5.4 refuses it. As a warning of `renew doctor`: a container was [joined to it by hand](rules/ordering.md#networks-that-were-joined-by-hand).
@@ -501,7 +503,7 @@ causes! {
         ContainerMissing = "container_missing" in Blocked: "Start it.";
         /// The host lacks the runtime, device or driver.
         RuntimeMissing = "runtime_missing", DeviceMissing = "device_missing" in Blocked: "Install it, or restrict the service with `hosts`.";
-        /// The source of a mount does not exist or [has vanished](rules/refusals.md#a-disk-or-share-that-is-away), or a volume fails to mount.
-        MountMissing = "mount_missing" in Blocked: "Bring its disk or share back. If it is new, create it on the host or commit it.";
+        /// The source of a mount does not exist or [has vanished](rules/refusals.md#a-disk-or-share-that-is-away), or a volume [is gone](rules/refusals.md#a-volume-that-has-vanished) or fails to mount.
+        MountMissing = "mount_missing" in Blocked: "Bring its disk, share or volume back. If it is new, create it on the host or commit it.";
     }
 }

@@ -28,6 +28,8 @@ pub enum Why {
     SharedFile(SharedFile),
     /// The target cannot be read.
     Unusable(Unusable),
+    /// The state was lost, and a person has to run this command.
+    LostState(String),
     /// This run only heals beside a build.
     Build,
     /// A newer commit is being downloaded.
@@ -140,6 +142,7 @@ impl fmt::Display for Why {
             Why::Unusable(Unusable::Settings) => write!(out, "its x-renew is valid"),
             Why::Unusable(Unusable::EnvFile) => write!(out, "the env file can be read"),
             Why::Unusable(Unusable::Stack) => write!(out, "the target resolves"),
+            Why::LostState(command) => write!(out, "{command} (state_lost)"),
             Why::Build => write!(out, "the build or the wait has ended"),
             Why::Download => write!(out, "the newer commit has arrived"),
             Why::Rollback => write!(out, "the rollback is done or called off"),

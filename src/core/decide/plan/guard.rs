@@ -1,12 +1,14 @@
 //! The data guard: refuses changes that could lose data or take part of a stack down, until an
 //! operator accepts them. It adds actions only to carry out an accepted change.
 
+mod data_moves;
 mod refusal;
 mod refusals;
 mod removal;
 mod renamed;
 mod unmounted;
 
+pub use data_moves::data_moves;
 pub use refusal::{Refusal, RefusalKind};
 pub use refusals::{changed_topology, exposing, refusals};
 pub use refusals::{is_mismatch_of, moves_mount_of, once_used, topology_fingerprint};

@@ -38,7 +38,9 @@ pub use guard::dropped_by_host;
 pub use guard::{
     Refusal, RefusalKind, changed_topology, exposing, keep_whole, keeps_back, refusals, stay_as_one,
 };
-pub use guard::{is_mismatch_of, moves_mount_of, once_used, refuse_for, topology_fingerprint};
+pub use guard::{
+    data_moves, is_mismatch_of, moves_mount_of, once_used, refuse_for, topology_fingerprint,
+};
 pub use key::ServiceKey;
 pub use leaving::Leaving;
 pub use limits::blocked;

@@ -28,6 +28,14 @@ fn the_first_format_is_read_for_ever() {
 }
 
 #[test]
+fn the_mounts_of_a_job_are_part_of_the_first_format() {
+    let golden = include_str!("../../../../tests/golden/jobs-v1-mounted.json");
+    let jobs = Jobs::parse(golden.as_bytes(), Path::new("golden")).unwrap();
+    assert!(jobs.all[0].mounted.as_ref().unwrap().contains("shop_data"));
+    assert_eq!(String::from_utf8(file::render(&jobs)).unwrap(), golden);
+}
+
+#[test]
 fn only_the_run_that_a_person_has_started_has_their_name() {
     let golden = include_str!("../../../../tests/golden/jobs-v1-started-by.json");
     let mut jobs = Jobs::parse(golden.as_bytes(), Path::new("golden")).unwrap();

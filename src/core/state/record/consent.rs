@@ -1,11 +1,12 @@
 //! The refused changes that a commit can accept, and those that one has accepted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::next_command::NextCommand;
-use crate::decide::plan::{Action, Reason};
+use crate::decide::plan::{Action, Reason, ServiceKey};
 
 /// The part of a record about `accepted` in `x-renew`, and about consents that were used.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -23,6 +24,18 @@ pub struct Consent {
     /// The refusals that git's changes run into, and that nobody has accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub open: Vec<OpenRefusal>,
+    /// For each accepted move of data, by its fingerprint, the containers on the old place.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub old_containers: BTreeMap<String, OldContainers>,
+}
+
+/// The containers whose data was to be moved, as they were at the consent. Another start ends it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct OldContainers {
+    /// Their compose services.
+    pub services: BTreeSet<ServiceKey>,
+    /// The times at which they had last started, by the engine's clock.
+    pub starts: BTreeSet<DateTime<Utc>>,
 }
 
 /// A refusal as a page shows it beside its button.

@@ -39,6 +39,7 @@ const FILES: &[&str] = &[
     "helper.log",
     "folders.json",
     "left-running.json",
+    "lost.json",
     "accepted",
     "restored",
     "first-head",

@@ -43,7 +43,7 @@ use crate::run::snapshots::data_record;
 use crate::run::targets::consent;
 use crate::run::targets::consent::unplanned_refusals;
 use crate::run::targets::files::{shared_files, written_files};
-use crate::run::targets::roles;
+use crate::run::targets::{blocked_starts, roles, stale_copies};
 use crate::snapshots::delete_unused;
 use crate::verify::{Verdict, Verdicts};
 use renew_base::problem::Problem;
@@ -107,12 +107,7 @@ pub fn store(
     // The answers from before a change are needed for as long as it is not over.
     new.sites_before.take_if(|_| new.attempts.is_empty());
     new.delays = backoff::after_run(scope, plan, old, applied);
-    // Drop what `renew accept` has allowed once the refusal no longer applies. That includes
-    // refusals to replace tracked files which were written on this host.
-    let mut own = unplanned_refusals(scope, target);
-    own.extend(written_files::of_order(scope, target, &new).unwrap_or_default());
-    let remaining = still_accepted(&new, &target.stacks, &target.desired, observation, own);
-    keep_only(&mut new, remaining);
+    end_consents(scope, plan, &mut new);
     number_release(scope, plan, old, applied, &mut new);
     // End a consent by commit that is used up, and note what a rolled back version has left in the
     // places of moved data.
@@ -157,6 +152,22 @@ pub fn store(
     scope.cx.worktree.add_parents(scope.name(), &new);
     shared_files::tell_others(scope, &new);
     stored
+}
+
+/// Drops what `renew accept` has allowed once the refusal no longer applies, or the copy of the data that
+/// was to move is out of date. That includes refusals to replace tracked files which were written on this host.
+fn end_consents(scope: RunScope<'_>, Plan { target, observation, .. }: &Plan, new: &mut Record) {
+    let mut own = unplanned_refusals(scope, target);
+    own.extend(written_files::of_order(scope, target, new).unwrap_or_default());
+    let mut remaining = still_accepted(new, &target.stacks, &target.desired, observation, own);
+    remaining.extend(blocked_starts::still_accepted(scope, target, observation, new));
+    keep_only(new, remaining);
+    // A rollback whose old version has failed goes forward again, for which it needs the consent.
+    let may_go_forward = scope.is_rollback() && !new.attempts.is_empty();
+    if !may_go_forward && let Err(problem) = stale_copies::end_consents(scope, new) {
+        // The next run looks again before it plans.
+        log::debug!("{problem}");
+    }
 }
 
 /// Returns true if the run had nothing to change, and nothing waits.

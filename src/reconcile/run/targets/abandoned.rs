@@ -8,6 +8,7 @@
 //! The two may belong to different services, whose runs come in any order. So each run looks for the
 //! other half itself, and only the record of the heir's service has the consent.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::versions::Versions;
@@ -17,7 +18,7 @@ use crate::snapshots::places::folder_of;
 use renew_base::problem::Problem;
 use renew_base::sys::disk::files::Files;
 use renew_clients::docker::engine::Container;
-use renew_clients::docker::reference::{Named, Reference};
+use renew_clients::docker::reference::repository_of;
 use renew_core::decide::effective_version::{WaitList, Waiter, Why};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{Refusal, RefusalKind, ServiceKey};
@@ -27,6 +28,15 @@ use renew_stacks::stack::Stack;
 
 /// The depth to which a volume is searched for a file. One with deeper folders has data.
 const DEPTH_MAX: u8 = 4;
+
+/// The heirs of a service that would start without data.
+#[derive(Default)]
+pub struct Abandoned {
+    /// Their refusals, accepted or not.
+    pub refusals: Vec<Refusal>,
+    /// The dropped compose service that has the data, by the fingerprint of the refusal.
+    pub old_owners: BTreeMap<String, ServiceKey>,
+}
 
 /// An anonymous volume with data, in a container of a release that git has dropped.
 struct LeftVolume {
@@ -53,14 +63,14 @@ pub fn guard(
     at: &Versions<'_>,
     record: &Record,
     waiting: &mut WaitList,
-) -> Result<Vec<Refusal>, Problem> {
+) -> Result<Abandoned, Problem> {
     let Versions { scope, stacks, desired, observation, .. } = *at;
     let mut heirs = heirs_in(&stacks.list, record, &observation.containers);
     heirs.retain(|it| desired.former_key(&it.key).is_none());
     let drops_any = record.services().any(|(key, _)| !stacks.declares_in(&key));
-    let mut refusals = Vec::new();
+    let mut found = Abandoned::default();
     if heirs.is_empty() && !drops_any || stacks.resolve_error.is_some() {
-        return Ok(refusals);
+        return Ok(found);
     }
     // The container that an heir follows is older than the round, whose runs can so share one list.
     let (clients, engine) = (scope.cx.clients, scope.cx.clients.engine()?);
@@ -78,12 +88,13 @@ pub fn guard(
                 roots.push((heir.key.clone(), heir.key.service.clone()));
                 roots.extend(is_own.then(|| (left.key.clone(), heir.key.service.clone())));
             }
-            refusals.push(refusal);
+            found.old_owners.insert(refusal.fingerprint.clone(), left.key.clone());
+            found.refusals.push(refusal);
         }
         let elsewhere = is_own.then(|| refused_elsewhere(scope, &left, &containers)).flatten();
         roots.extend(elsewhere.map(|heir| (left.key.clone(), heir)));
     }
-    let Some((_, heir)) = roots.first() else { return Ok(refusals) };
+    let Some((_, heir)) = roots.first() else { return Ok(found) };
     let why = Why::EmptyHeir(heir.clone());
     let roots = Keys::from_iter(roots.into_iter().map(|(key, _)| key));
     // An heir gets no wait, which would hide its refusal.
@@ -93,7 +104,7 @@ pub fn guard(
             waiting.add(waiter, why.clone());
         }
     }
-    Ok(refusals)
+    Ok(found)
 }
 
 /// Finds the volumes that this service leaves behind, and those of others that its `heirs` would lack.
@@ -191,13 +202,6 @@ fn refused_elsewhere(
         }
     }
     None
-}
-
-/// The repository of an `image`, without its registry: the same program is often served by several.
-fn repository_of(image: &str) -> String {
-    let parsed = Reference::parse(image).ok();
-    let repository = parsed.as_ref().and_then(Reference::named).map_or(image, Named::repository);
-    repository.strip_prefix("library/").unwrap_or(repository).to_owned()
 }
 
 /// Returns false only if a folder is seen to hold nothing but empty folders.

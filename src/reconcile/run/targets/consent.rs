@@ -68,7 +68,7 @@ pub fn review(
 
     // Take out what a commit has accepted earlier, and find what is refused without it.
     let before = record.accepted.clone();
-    let Consent { given, n_ended, used, .. } = record.consent.clone();
+    let Consent { given, n_ended, used, old_containers, .. } = record.consent.clone();
     record.accepted.retain(|it| given.as_ref().is_none_or(|given| !given.refusals.contains(it)));
     unplanned_refusals.retain(|refusal| !record.accepted.contains(&refusal.fingerprint));
     let refused = may_offer_id.then(|| acceptable(&at, &record.accepted)).flatten();
@@ -77,7 +77,7 @@ pub fn review(
     // The earlier consent lasts while git lists its ID, and nothing more is at stake than then.
     let given = given.filter(|given| counts(&given.id) && stakes.is_subset(&given.stakes));
 
-    let mut consent = Consent { given, n_ended, used, ..Consent::default() };
+    let mut consent = Consent { given, n_ended, used, old_containers, ..Consent::default() };
     // For refusals without a consent: accept them if git lists their ID, and else offer that ID.
     if !refused.is_empty() && consent.given.is_none() {
         let id = id_of(scope, record, &stakes);
@@ -126,7 +126,7 @@ fn versions<'a>(
 
 /// The refusals that the planner does not know, accepted or not.
 pub fn unplanned_refusals(scope: RunScope<'_>, target: &Target) -> Vec<Refusal> {
-    [written_files::refusals(scope, target), target.abandoned.clone()].concat()
+    [written_files::refusals(scope, target), target.abandoned.refusals.clone()].concat()
 }
 
 /// Updates the consent in the `new` record at the end of a run. A consent ends once none of its

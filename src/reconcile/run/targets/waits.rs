@@ -29,6 +29,27 @@ use renew_stacks::stack::Stacks;
 /// The most quarantined compose services that one problem describes.
 const FAILURES_NAMED: usize = 3;
 
+/// Begins a list with the reason for which all changes wait whatever the time, if there is one.
+pub(super) fn of_all(
+    scope: RunScope<'_>,
+    stacks: &Stacks,
+    record: &Record,
+    state_loss: Option<Why>,
+) -> WaitList {
+    let mut waits = WaitList::default();
+    if let Some(part) = stacks.unusable() {
+        waits.add(Waiter::All, Why::Unusable(part));
+    } else if let Some(why) = state_loss {
+        waits.add(Waiter::All, why);
+    } else if scope.is_beside_build() {
+        waits.add(Waiter::All, Why::Build);
+    } else if record.order_stage() == Some(&OrderStage::Open) {
+        // A `renew rollback` has been ordered, and has not begun yet.
+        waits.add(Waiter::All, Why::Rollback);
+    }
+    waits
+}
+
 /// Lists the waits that follow from the record. Until the images are observed, every compose
 /// service that might be quarantined waits.
 pub fn from_record(

@@ -4,6 +4,7 @@
 //! data behind. Their host paths also tell which files of the repository a container uses. Only
 //! [`writable`] and `writable_by` read the disk, to follow symbolic links.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -49,6 +50,20 @@ impl Model<'_> {
             }
         }
         mounts
+    }
+
+    /// Lists the named volumes of a service that compose would create empty if they were missing, by
+    /// their names in the engine. It creates no external one, and one with a `device` has its data there.
+    pub fn volumes_created_empty(&self, service: ServiceView<'_>) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for mount in service.mounts().filter(|mount| mount.kind() == MountKind::Volume) {
+            let key = mount.source().map(plain).unwrap_or_default();
+            let volume = self.volume(&key);
+            if !key.is_empty() && !volume.is_external() && volume.device().is_none() {
+                names.insert(self.volume_name(&key));
+            }
+        }
+        names
     }
 
     /// Lists the paths of the host whose content a service gets: bind sources, the folders behind

@@ -75,18 +75,28 @@ pub enum RefusalKind {
     /// A default that came with an upgrade of renew would change a container that is older. It is no
     /// refusal of the guard, but `renew accept` lists it like one.
     LeftByUpgrade,
+    /// A container would start on a new, empty volume, in place of one that has vanished. The preflight
+    /// finds this and the next kind, and blocks the start.
+    VolumeVanished,
+    /// A stack would start for the first time while its folder runs under another project name.
+    RunsAlready,
+    /// The state has been lost, and with it any hold or quarantine. All changes wait for that.
+    StateLost,
 }
 
 impl RefusalKind {
-    /// Returns true if a consent would give a container the host or delete data, or concerns all
-    /// services. No page offers it.
+    /// Returns true if a consent would give a container the host or delete data, concerns all
+    /// services, or takes a look at the host first. No page offers it.
     pub fn needs_shell(self) -> bool {
         match self {
             RefusalKind::NotAllowed
             | RefusalKind::ExposesRepository
             | RefusalKind::DataInContainer
             | RefusalKind::SearchFailed
-            | RefusalKind::BranchMovedBack => true,
+            | RefusalKind::BranchMovedBack
+            | RefusalKind::VolumeVanished
+            | RefusalKind::RunsAlready
+            | RefusalKind::StateLost => true,
             RefusalKind::MountMoved
             | RefusalKind::WrittenFile
             | RefusalKind::ProjectMismatch
@@ -124,7 +134,15 @@ impl RefusalKind {
             RefusalKind::SearchFailed => "search_failed",
             RefusalKind::UntrackedFiles => "untracked_files",
             RefusalKind::LeftByUpgrade => "left_by_upgrade",
+            RefusalKind::VolumeVanished => "mount_missing",
+            RefusalKind::RunsAlready => "runs_already",
+            RefusalKind::StateLost => "state_lost",
         }
+    }
+
+    /// Returns true if a fingerprint is of this kind. Each begins with the word of its kind.
+    pub fn has_fingerprint(self, fingerprint: &str) -> bool {
+        fingerprint.starts_with(self.name())
     }
 }
 
@@ -162,7 +180,11 @@ impl Refusal {
             RefusalKind::ProjectMismatch => action.step == Step::Remove || action.makes(),
             RefusalKind::DataInContainer | RefusalKind::SearchFailed => action.deletes(),
             RefusalKind::UntrackedFiles => action.builds(),
-            RefusalKind::BranchMovedBack | RefusalKind::LeftByUpgrade => false,
+            RefusalKind::BranchMovedBack
+            | RefusalKind::LeftByUpgrade
+            | RefusalKind::VolumeVanished
+            | RefusalKind::RunsAlready
+            | RefusalKind::StateLost => false,
             // The file must not move, whatever `files_action` makes of that.
             RefusalKind::EncryptedInPlace => action.step != Step::Remove,
             // A pull brings another image, which is judged by the plan after it.
