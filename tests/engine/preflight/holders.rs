@@ -49,9 +49,9 @@ fn the_lists_of_the_host_in_a_first_start_do_not_grow_with_its_stacks() {
     assert_eq!(sandbox.containers().len(), STACKS);
     let mut lists = engine.asked();
     lists.retain(|line| {
-        ["containers/json ", "containers/json?all=1 ", "com.docker.compose.project%22%5d"]
+        ["containers/json", "containers/json?all=1", "com.docker.compose.project%22%5d"]
             .iter()
-            .any(|whole| line.to_lowercase().contains(whole))
+            .any(|whole| line.to_lowercase().trim_end_matches("%7d").ends_with(whole))
     });
     assert!((1..STACKS).contains(&lists.len()), "{lists:#?}");
 }
