@@ -35,6 +35,17 @@ pub enum Maker {
     Other,
 }
 
+impl Maker {
+    /// The compose service whose container or hook it is.
+    pub fn key(&self) -> Option<&ServiceKey> {
+        match self {
+            Maker::Service(key) | Maker::Hook(key) => Some(key),
+            Maker::Other => None,
+        }
+    }
+}
+
+/// The kind of a [`RunEvent`].
 pub enum RunStep {
     Created,
     /// It has joined a network. At a start, that happens before its program runs.

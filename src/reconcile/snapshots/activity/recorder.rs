@@ -14,8 +14,8 @@ use renew_base::problem::{Cause, Problem};
 use renew_base::sys::disk::mirror::changes_after;
 use renew_base::sys::time::clock::{Clock, SystemClock};
 use renew_clients::docker::engine::{
-    ContainerId, Engine, EngineError, Inspected, Maker, RunEvent, RunEvents, RunStep,
-    first_event_time, running_execs,
+    ContainerId, Engine, EngineError, Inspected, RunEvent, RunEvents, RunStep, first_event_time,
+    running_execs,
 };
 use renew_core::decide::plan::ServiceKey;
 use renew_core::decide::served::{ActivityLog, ContainerRun, Sight};
@@ -86,14 +86,17 @@ impl Recorder {
     /// has forgotten some of that, unless no file of the data has changed meanwhile.
     pub fn across_gap(mut self) -> Result<Option<Recorder>, Problem> {
         let gap_began = self.log.until;
-        let missed = self.events.past(gap_began, self.began)?;
-        if first_event_time(&self.engine, now())?.is_none_or(|first| first > gap_began) {
-            let is_unchanged = |place: &PathBuf| {
-                changes_after(place, gap_began).is_ok_and(|changes| changes.is_empty())
-            };
-            if !self.places.iter().all(is_unchanged) {
-                return Ok(None);
-            }
+        let mut missed = self.events.past(gap_began, self.began)?;
+        let is_unchanged =
+            |place: &PathBuf| changes_after(place, gap_began).is_ok_and(|found| found.is_empty());
+        if self.places.iter().all(is_unchanged) {
+            // No other container has written then, not even one that is gone by now.
+            missed.retain(|event| {
+                event.maker.key().is_some_and(|key| self.log.members.contains(key))
+                    || matches!(event.step, RunStep::Connected)
+            });
+        } else if first_event_time(&self.engine, now())?.is_none_or(|first| first > gap_began) {
+            return Ok(None);
         }
         for run in self.log.runs.iter_mut().filter(|run| run.ended.is_none()) {
             run.limit_sight(Sight::Partial);
@@ -178,10 +181,7 @@ impl Recorder {
 
     fn handle(&mut self, event: &RunEvent) -> Result<(), Problem> {
         let RunEvent { container: id, at, .. } = event;
-        let member = match &event.maker {
-            Maker::Service(key) | Maker::Hook(key) => self.log.members.get(key).cloned(),
-            Maker::Other => None,
-        };
+        let member = event.maker.key().filter(|key| self.log.members.contains(key)).cloned();
         match (&event.step, member) {
             (RunStep::Connected, _) => {
                 let last = self.connected.entry(id.clone()).or_insert(*at);
