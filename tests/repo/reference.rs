@@ -25,7 +25,7 @@ fn the_generated_pages_are_current() {
         ("docs/reference/commands.md", page("the help of each command", commands())),
         ("docs/reference/reasons.md", page("the doc comments of enums", reasons())),
         ("docs/reference/json.md", page("the doc comments of structs", json::page())),
-        ("docs/errors.md", page("`src/base/problem/cause/table.rs`", errors::page())),
+        ("docs/errors.md", page("`src/base/problem/cause`", errors::page())),
         ("renew.schema.json", renew_core::config::schema::text()),
         ("x-renew.schema.json", stack_schema()),
     ] {

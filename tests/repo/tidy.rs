@@ -70,8 +70,7 @@ fn source_files_stay_within_the_line_limit() {
     let mut problems = Vec::new();
     for (path, text) in sources("src") {
         let lines = product(&text).lines().count();
-        // The causes are one call of a macro, which declares one enum.
-        if lines > LINES_MAX && !path.ends_with("problem/cause/table.rs") {
+        if lines > LINES_MAX {
             problems.push(format!("{}: {lines} lines, split it by what it does", path.display()));
         }
     }

@@ -39,6 +39,8 @@ macro_rules! causes {
     };
 }
 
+#[macro_use]
+mod host_table;
 mod table;
 pub use table::Cause;
 

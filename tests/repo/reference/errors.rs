@@ -53,7 +53,10 @@ const SYMPTOMS: &[(&str, &str, &str)] = &[
 ];
 
 pub fn page() -> String {
-    let entries = items_of("base/problem/cause/table.rs", "causes!").expect("the table");
+    let mut entries = Vec::new();
+    for file in ["base/problem/cause/table.rs", "base/problem/cause/host_table.rs"] {
+        entries.extend(items_of(file, "causes!").expect("a table"));
+    }
     let (mut page, mut unlisted) = (INTRODUCTION.to_owned(), Cause::ALL.to_vec());
     for (symptom, heading, place) in SYMPTOMS {
         let mut rows = Vec::new();
