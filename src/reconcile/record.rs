@@ -45,20 +45,7 @@ pub use deployment::Deployment;
 
 /// Returns the record after a run. It equals the `old` one if nothing happened.
 pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) -> Record {
-    // Entries and attempts are rebuilt. Notes on stops, approvals and images come from the run.
-    let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
-    let stopped_by_hand = deployment.observation.record.stopped_by_hand.clone();
-    let left_down = deployment.observation.record.left_down.clone();
-    let look = deployment.observation.record.look.clone();
-    let mut record = Record { projects, attempts, stopped_by_hand, left_down, look, ..old.clone() };
-    record.approvals.clone_from(&deployment.observation.record.approvals);
-    record.layer_databases.clone_from(&deployment.observation.record.layer_databases);
-    record.slow_searches.clone_from(&deployment.observation.record.slow_searches);
-    record.spared_by_upgrade.clone_from(&deployment.observation.record.spared_by_upgrade);
-    let seen = &deployment.observation.record.images;
-    record.images.tags.clone_from(&seen.tags);
-    record.images.from_registry.clone_from(&seen.from_registry);
-    record.images.made_here.clone_from(&seen.made_here);
+    let mut record = without_entries(old, &deployment.observation.record);
     for (stack, desired) in deployment.stacks.list.iter().zip(&deployment.desired.stacks) {
         let project = record.projects.entry(desired.project.clone()).or_default();
         let existed = deployment.observation.record.projects.get(&desired.project);
@@ -123,6 +110,24 @@ pub fn after_run(old: &Record, deployment: &Deployment<'_>, now: DateTime<Utc>) 
         deployment.commit.clone_into(&mut record.commit);
         record.behind = false;
     }
+    record
+}
+
+/// The `old` record without its entries and attempts, which are rebuilt. Its notes on stops, approvals and
+/// images are those that the run has `seen`.
+fn without_entries(old: &Record, seen: &Record) -> Record {
+    let (projects, attempts) = (BTreeMap::new(), BTreeMap::new());
+    let stopped_by_hand = seen.stopped_by_hand.clone();
+    let left_down = seen.left_down.clone();
+    let look = seen.look.clone();
+    let mut record = Record { projects, attempts, stopped_by_hand, left_down, look, ..old.clone() };
+    record.approvals.clone_from(&seen.approvals);
+    record.layer_databases.clone_from(&seen.layer_databases);
+    record.slow_searches.clone_from(&seen.slow_searches);
+    record.spared_by_upgrade.clone_from(&seen.spared_by_upgrade);
+    record.images.tags.clone_from(&seen.images.tags);
+    record.images.from_registry.clone_from(&seen.images.from_registry);
+    record.images.made_here.clone_from(&seen.images.made_here);
     record
 }
 

@@ -153,18 +153,14 @@ fn reconcile(scope: RunScope<'_>, record: &mut LockedRecord<'_>, run: &mut State
         }
         // 12. Apply
         Stage::Apply(phases) => {
-            activity::store(scope, record);
             restarts::apply(phases, scope, plan, record, applied, report)?;
             Stage::Verify(Verifying::begin(scope, plan, record, applied))
         }
         // 13. Verify
-        Stage::Verify(verifying) => {
-            activity::store(scope, record);
-            match verifying.advance(scope, plan, record, applied)? {
-                None => Stage::record_or_roll_back(scope, plan, record, applied, report)?,
-                Some(other) => Stage::give_way(&other, scope, plan, record, applied, report)?,
-            }
-        }
+        Stage::Verify(verifying) => match verifying.advance(scope, plan, record, applied)? {
+            None => Stage::record_or_roll_back(scope, plan, record, applied, report)?,
+            Some(overtaker) => Stage::give_way(&overtaker, scope, plan, record, applied, report)?,
+        },
         // 14. Roll back
         Stage::RollBack(turn, inner) => {
             let restored = advance(scope.for_rollback(), record, inner)?;
@@ -265,6 +261,9 @@ fn advance(
         let scope = scope.with(&service);
         if let Some(progress) = run {
             progress.track(scope, record);
+            if matches!(progress.stage, Stage::Apply(_) | Stage::Verify(_)) {
+                activity::store(scope, record);
+            }
         }
         match (reconcile(scope, record, run), run.as_mut()) {
             // A run that has a plan does not just return on a failure, since it may have to clean
