@@ -17,6 +17,7 @@ use renew_core::state::StateDir;
 use renew_reconcile::snapshots::places::targets_of;
 use renew_stacks::model::network::addresses::fixes_an_address;
 use renew_stacks::model::network::ports::published;
+use renew_stacks::model::network::restrictions::{self, Texts};
 use renew_stacks::model::network::sites::named_by;
 use renew_stacks::model::storage::mounts;
 use renew_stacks::model::storage::private_paths::refuse_private;
@@ -65,6 +66,22 @@ pub(crate) const PARSERS: &[Parser] = &[
         ],
         pace_us: 60,
         read: site,
+    },
+    Parser {
+        name: "proxy-file",
+        sources: &["reconcile/run/sites/proxy_files.rs", "stacks/model/network/restrictions.rs"],
+        words: &[
+            "middlewares:",
+            "chain:",
+            "ipAllowList:",
+            "import ",
+            "@office ",
+            "\n  ",
+            "- ",
+            " #",
+        ],
+        pace_us: 600,
+        read: proxy_file,
     },
     Parser {
         name: "database-variable",
@@ -196,6 +213,14 @@ fn database_variable(input: &[u8]) -> Option<u64> {
     let text = text(input);
     let (name, value) = text.split_once('=')?;
     seen(&databases::hosts(name, value, |host| host == "db"))
+}
+
+/// The first half of the input is the old file of a proxy, and all of it the new one.
+fn proxy_file(input: &[u8]) -> Option<u64> {
+    let file = |bytes: &[u8]| Texts::from([("routes.yml".to_owned(), text(bytes).to_string())]);
+    let (old, new) = (file(&input[..input.len() / 2]), file(input));
+    assert!(!restrictions::are_added(&new, &new, &[]), "an unchanged file adds nothing");
+    seen(&restrictions::are_added(&old, &new, &[]).then_some("restricted")?)
 }
 
 /// Whatever a label or a list says, the request for a site has one line and no login.
