@@ -31,13 +31,13 @@ fn a_failed_rollback_is_undone_and_each_restore_can_be_taken_back() {
     shop.sandbox.settled();
 
     let restored = shop.follow_advice(&failed, "--with-data").expect(0);
-    shop.assert_data_restored();
+    shop.assert_set_aside_only("web:2");
     let late = shop.order_through("web:1");
     shop.sandbox.registry_down();
     shop.follow_advice(&restored, "restore").expect(0);
     shop.order_through("web:2");
     assert_eq!(shop.missing(), [late].into());
-    shop.assert_data_restored();
+    shop.assert_set_aside_only("web:1");
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn an_order_that_was_cut_off_can_be_repeated_and_ends_before_another() {
     }
     shop.renew("rollback app --to 1 --with-data").expect(0);
     shop.order_through("web:1");
-    shop.assert_data_restored();
+    shop.assert_set_aside_only("web:2");
     assert!(shop.status()["order"].is_null());
 }
 

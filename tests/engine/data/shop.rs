@@ -308,6 +308,15 @@ impl Shop {
         of_folder.flat_map(|copy| rows_in(text(copy, "/path").as_ref())).collect()
     }
 
+    /// Fails unless a command has restored the data, and has set aside only rows that went through `image`.
+    #[track_caller]
+    pub fn assert_set_aside_only(&self, image: &str) {
+        assert!(!copies(&self.sandbox, "set_aside").is_empty(), "the data has stayed");
+        let missing = self.missing();
+        assert!(missing.iter().all(|row| row.contains(image)), "{missing:?}");
+        assert!(missing.is_subset(&self.in_copies()), "{missing:?}");
+    }
+
     /// Fails unless the data was restored, and has every confirmed row.
     #[track_caller]
     pub fn assert_data_restored(&self) {
