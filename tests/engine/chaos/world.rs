@@ -185,6 +185,7 @@ impl World {
         };
         self.cut_power(point);
         self.edit_again_after(&faulted.output)?;
+        let may_stay = self.was_cut_off_before_restore();
         let mut transcript = format!("the run with the fault:\n{}", faulted.output);
         for runs in 1..=2 {
             let is_safe = self.is_served().and_then(|()| self.data_is_whole());
@@ -193,7 +194,7 @@ impl World {
             let output = self.sync();
             transcript = format!("{transcript}\nrun {runs} after it:\n{output}");
             let checked = self.check_invariants().and_then(|()| self.untouched(point.route));
-            match checked.and_then(|()| self.data_is_of_the_release()) {
+            match checked.and_then(|()| self.data_is_of_the_release(may_stay)) {
                 Ok(()) => {
                     let settled = self.settled().and_then(|()| self.discard());
                     settled.map_err(|why| format!("{why}\n{transcript}"))?;

@@ -133,10 +133,23 @@ impl World {
         }
     }
 
+    /// Returns true if a fault has ended a run between its snapshot and the beginning of the restore. Nobody
+    /// may have watched the data since, and then only a person may restore it.
+    pub(super) fn was_cut_off_before_restore(&self) -> bool {
+        if self.data.is_none() {
+            return false;
+        }
+        let stored = self.sandbox.record()["data"].take();
+        let mut copies = stored["copies"].as_array().into_iter().flatten();
+        copies.any(|copy| copy["stage"] == "fresh") || stored["due"].is_object()
+    }
+
     /// Checks that the containers see the data of the current release, and that the other version is kept.
-    pub(super) fn data_is_of_the_release(&self) -> Result<(), String> {
+    /// If the data of a failed release `may_stay`, it has to do so whole, with its snapshot.
+    pub(super) fn data_is_of_the_release(&self, may_stay: bool) -> Result<(), String> {
         let Some(data) = &self.data else { return Ok(()) };
-        let (live, kind, other) = match self.current == self.pushes {
+        let is_migrated = self.current == self.pushes || may_stay && !self.has_set_aside();
+        let (live, kind, other) = match is_migrated {
             true => (self.migrated(data), "snapshot", data.old.clone()),
             false => (data.old.clone(), "set_aside", self.migrated(data)),
         };
@@ -147,7 +160,7 @@ impl World {
         let db = format!("{}-db-1", self.sandbox.id);
         let seen = self.sandbox.docker(["exec", &db, "sh", "-c", "echo /vol/* /data/*"]);
         let marks = seen.split(' ').filter(|it| it.ends_with(&format!("release-{}", self.pushes)));
-        if marks.count() != if self.current == self.pushes { 2 } else { 0 } {
+        if marks.count() != if is_migrated { 2 } else { 0 } {
             return Err(format!("db sees {seen}, not {live:?}"));
         }
         let listed = self.listed_copies();
@@ -167,11 +180,15 @@ impl World {
 
     /// Removes the failed data, so that each point begins alike.
     pub(super) fn discard(&self) -> Result<(), String> {
-        if self.data.is_none() || self.current == self.pushes {
+        if self.data.is_none() || !self.has_set_aside() {
             return Ok(());
         }
         let output = self.sandbox.renew(["discard", "app"]);
         (output.code == 0).then_some(()).ok_or_else(|| format!("discard failed:\n{output}"))
+    }
+
+    fn has_set_aside(&self) -> bool {
+        self.listed_copies().iter().any(|copy| copy["kind"] == "set_aside")
     }
 
     fn listed_copies(&self) -> Vec<Value> {
