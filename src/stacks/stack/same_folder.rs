@@ -39,15 +39,19 @@ impl StackFolder<'_> {
             return false;
         }
         let folder = self.main_file.parent().unwrap_or(Path::new(""));
-        // An image that has lost its name is listed by its id.
-        let may_have_image = container.image_ref.starts_with("sha256:")
-            || image
-                .as_deref()
-                .is_none_or(|it| repository_of(it) == repository_of(&container.image_ref));
-        match place_in_clone(self.top, &real(directory)) {
-            Some(place) => place == folder,
-            None => folder != Path::new("") && directory.ends_with(folder) && may_have_image,
+        let real_directory = real(directory);
+        let clone = real_directory.ancestors().find(|folder| folder.join(".git").exists());
+        if let Some(clone) = clone.filter(|clone| is_same_repository(self.top, clone)) {
+            return real_directory.strip_prefix(clone) == Ok(folder);
         }
+        // An image that has lost its name is listed by its id.
+        let has_image =
+            match image.as_deref().filter(|_| !container.image_ref.starts_with("sha256:")) {
+                Some(image) => repository_of(image) == repository_of(&container.image_ref),
+                // Nothing speaks for it then, and a clone of another repository speaks against it.
+                None => clone.is_none_or(|clone| remotes_of(clone).is_empty()),
+            };
+        folder != Path::new("") && directory.ends_with(folder) && has_image
     }
 
     /// Returns false if the compose `files` of a container are those of another stack in the same folder.
@@ -63,12 +67,9 @@ impl StackFolder<'_> {
     }
 }
 
-/// The path of a `directory` in the repository, if it lies in the tree at `top` or in another clone of the
-/// same repository.
-fn place_in_clone(top: &Path, directory: &Path) -> Option<PathBuf> {
-    let clone = directory.ancestors().find(|folder| folder.join(".git").exists())?;
-    let is_same = clone == real(top) || !remotes_of(clone).is_disjoint(&remotes_of(top));
-    directory.strip_prefix(clone).ok().filter(|_| is_same).map(Path::to_path_buf)
+/// Returns true if a `clone` is the tree at `top`, or another clone of the same repository.
+fn is_same_repository(top: &Path, clone: &Path) -> bool {
+    clone == real(top) || !remotes_of(clone).is_disjoint(&remotes_of(top))
 }
 
 /// The repositories that a clone fetches from. Git does not run there, since it may be anybody's.
