@@ -16,7 +16,7 @@ fn two_commands_lead_to_a_bad_push_undone_with_its_data() {
     );
 
     nas.push("bad");
-    nas.sync().expect(2);
+    nas.sync().expect(2).shows(&["set aside"]);
     nas.renew("why shop").shows(&["cannot migrate"]);
     assert_eq!(nas.shop(), "1, 1, 1");
 

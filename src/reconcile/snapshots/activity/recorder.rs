@@ -126,6 +126,12 @@ impl Recorder {
     /// Completes the log up to now, and returns it.
     pub fn catch_up(&mut self) -> Result<ActivityLog, Problem> {
         self.advance()?;
+        // A program may write before the engine tells of its start. An inspection waits for that start.
+        for id in Vec::from_iter(self.inspected.keys().cloned()) {
+            if self.log.runs.iter().all(|run| run.container != id.0 || run.ended.is_some()) {
+                self.inspect(&id)?;
+            }
+        }
         let until = now();
         let events = self.events.past(self.log.until.max(self.began), until)?;
         events.iter().try_for_each(|event| self.handle(event))?;
