@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::snapshot_need::{ignored, names, scanner};
 use crate::report::{Outcome, ServiceReport};
 use crate::run::applied::Applied;
+use crate::run::comparison::Comparison;
 use crate::run::plan::Plan;
 use crate::run::scope::RunScope;
 use crate::snapshots::candidates::name_of;
@@ -105,7 +106,12 @@ fn tell_that_data_stays(
     outcome: Outcome,
     report: &mut ServiceReport,
 ) {
-    let failed = applied.failed().into_keys().collect();
+    // The compose services that have failed in the version of the release, as after a revert.
+    let comparison = Comparison::new(plan, record);
+    let mut failed = Keys::from_iter(applied.failed().into_keys());
+    failed.retain(|key| {
+        applied.action(key).and_then(|action| comparison.repeats_release(action)) == Some(true)
+    });
     let offer = way_back(scope.name(), record, &failed).map(|(copy, command)| {
         let taken = copy.taken.format("%Y-%m-%d %H:%M UTC");
         let parts = record.data.copies.iter().filter(|it| it.is_beside(copy));
@@ -194,7 +200,7 @@ fn way_back<'r>(name: &str, record: &'r Record, failed: &Keys) -> Option<(&'r Da
 
 /// Returns the snapshot that would put the data back to the current release, if it is worth
 /// offering. It is if it was taken for this change, if another image has since run on its data and
-/// failed, if one of its owners or clients has `failed` now, as after a revert, or if an operator holds
+/// failed, if the release itself has `failed` in one of its owners or clients, or if an operator holds
 /// the service on this release. There is none while an order of `renew rollback` is open.
 fn snapshot_before_failure<'r>(record: &'r Record, failed: &Keys) -> Option<&'r DataCopy> {
     // The quarantine lists the versions that have failed.
