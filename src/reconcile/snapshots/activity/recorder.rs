@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 
@@ -24,6 +25,10 @@ use renew_core::decide::served::{ActivityLog, ContainerRun, Sight};
 const RUNS_MAX: usize = 500;
 /// The time by which the engine may note a start late, if no other event shows when it was prepared.
 const START_LAG: TimeDelta = TimeDelta::seconds(1);
+/// The time after its start by which a busy engine has told of the end of a brief run.
+const END_LAG: TimeDelta = TimeDelta::seconds(5);
+/// The time between two requests for that end.
+const END_PAUSE: Duration = Duration::from_millis(100);
 /// The least time between two readings of the networks, however many events there are.
 const READING_PAUSE: TimeDelta = TimeDelta::milliseconds(200);
 /// The time between two requests for the containers of other compose services.
@@ -132,9 +137,11 @@ impl Recorder {
                 self.inspect(&id)?;
             }
         }
-        let until = now();
-        let events = self.events.past(self.log.until.max(self.began), until)?;
-        events.iter().try_for_each(|event| self.handle(event))?;
+        let mut until = self.handle_past_events()?;
+        while self.awaits_end(until) {
+            SystemClock::default().sleep(END_PAUSE);
+            until = self.handle_past_events()?;
+        }
         self.read_networks();
         self.list_visitors()?;
         self.log.until = until;
@@ -144,6 +151,27 @@ impl Recorder {
 
     pub fn has_news(&self) -> bool {
         n_findings(&self.log) > self.n_known_findings
+    }
+
+    /// Handles all events up to now, and returns that time.
+    fn handle_past_events(&mut self) -> Result<DateTime<Utc>, Problem> {
+        self.events.take()?.iter().try_for_each(|event| self.handle(event))?;
+        let until = now();
+        let events = self.events.past(self.log.until.max(self.began), until)?;
+        events.iter().try_for_each(|event| self.handle(event))?;
+        Ok(until)
+    }
+
+    /// Returns true if a run that could not be read has just begun. It may be over already, and only its end
+    /// would show that it was brief.
+    fn awaits_end(&self, now: DateTime<Utc>) -> bool {
+        self.log.runs.iter().any(|run| {
+            let is_recent = (run.started..run.started + END_LAG).contains(&now);
+            run.ended.is_none()
+                && run.sight == Sight::Partial
+                && run.started >= self.log.since
+                && is_recent
+        })
     }
 
     /// Adds the runs and the commands that had begun before the subscription.
