@@ -47,6 +47,8 @@ pub struct Recorder {
     probes: BTreeMap<usize, NetworkProbe>,
     /// The last inspection of each container of a member.
     inspected: BTreeMap<ContainerId, Inspected>,
+    /// The exits that all inspections have shown. In a crash loop, each soon gives way to the next.
+    exits: BTreeMap<ContainerId, BTreeSet<DateTime<Utc>>>,
     /// The time at which each container has last joined a network.
     connected: BTreeMap<ContainerId, DateTime<Utc>>,
     /// The starts and ends that are in the log.
@@ -79,6 +81,7 @@ impl Recorder {
             has_adopted: false,
             probes: BTreeMap::new(),
             inspected: BTreeMap::new(),
+            exits: BTreeMap::new(),
             connected: BTreeMap::new(),
             handled: BTreeSet::new(),
             visitors: Visitors::of(places),
@@ -239,9 +242,8 @@ impl Recorder {
                 self.open_run(&key, id, started, seen.as_ref())?;
             }
             (RunStep::Ended, Some(_)) if self.handled.insert((id.clone(), *at)) => {
-                // The event follows the exit only once the engine has cleaned up.
-                let exit = self.inspect(id)?.and_then(|it| it.finished_at).filter(|it| it <= at);
-                self.close_run(id, exit.unwrap_or(*at));
+                self.inspect(id)?;
+                self.close_run(id, *at);
             }
             (RunStep::Created | RunStep::Started | RunStep::Ended, Some(_))
             | (RunStep::Ended | RunStep::Exec(_), None) => {}
@@ -265,10 +267,14 @@ impl Recorder {
         if index == self.log.runs.len() {
             self.close_run(id, started);
             let connected = self.connected.get(id).filter(|at| **at <= started);
+            let earlier = self.log.runs.iter().rfind(|run| run.container == id.0);
+            let prepared = connected.copied().unwrap_or(started - START_LAG);
+            let prepared =
+                earlier.and_then(|run| run.ended).map_or(prepared, |end| end.max(prepared));
             self.log.runs.push(ContainerRun {
                 container: id.0.clone(),
                 key: key.clone(),
-                prepared: connected.copied().unwrap_or(started - START_LAG),
+                prepared,
                 started,
                 ended: None,
                 sight: Sight::Peers,
@@ -290,14 +296,16 @@ impl Recorder {
         Ok(())
     }
 
-    /// Ends the run that a container is in, with a last reading.
-    fn close_run(&mut self, id: &ContainerId, ended: DateTime<Utc>) {
+    /// Ends the run that a container was in, with a last reading. Its event has come by the time `known_at`,
+    /// once the engine had cleaned up. The time of the exit itself counts, if any inspection has shown that.
+    fn close_run(&mut self, id: &ContainerId, known_at: DateTime<Utc>) {
+        let exit = self.exits.get(id).and_then(|exits| exits.range(..=known_at).next_back());
         for (index, run) in self.log.runs.iter_mut().enumerate() {
-            if run.container == id.0 && run.ended.is_none() && run.prepared <= ended {
+            if run.container == id.0 && run.ended.is_none() && run.prepared <= known_at {
                 if let Some(mut probe) = self.probes.remove(&index) {
                     probe.read(run, now());
                 }
-                run.ended = Some(ended);
+                run.ended = Some(*exit.filter(|at| **at > run.prepared).unwrap_or(&known_at));
             }
         }
     }
@@ -330,6 +338,7 @@ impl Recorder {
         };
         if let Some(seen) = &seen {
             self.visitors.networks.extend(seen.networks.iter().map(|it| it.name.clone()));
+            self.exits.entry(id.clone()).or_default().extend(seen.finished_at);
             self.inspected.insert(id.clone(), seen.clone());
         }
         Ok(seen)
