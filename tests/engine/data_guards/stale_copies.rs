@@ -46,7 +46,7 @@ fn a_start_in_place_of_a_blocked_move_ends_its_consent() {
 
     shell(&sandbox, "cp SANDBOX/SANDBOX-a/.env SANDBOX/SANDBOX-b/");
     sandbox.plan_then_sync(3);
-    assert_eq!(sandbox.ids()["db"], [old.clone()]);
+    assert_eq!(sandbox.ids()["db"], std::slice::from_ref(&old));
     sandbox.docker(["stop", &old]);
     shell(&sandbox, copy);
     sandbox.renew(["accept", "app"]).expect(0);
