@@ -39,10 +39,11 @@ pub struct ActivityWatch {
 }
 
 impl ActivityWatch {
-    /// Begins to watch a `group` whose snapshot has the time `since`, and waits for no answer.
+    /// Begins to watch a `group` whose snapshot has the time `since`.
     pub fn begin(engine: &Engine, group: &DataGroup, since: DateTime<Utc>) -> ActivityWatch {
         let log = ActivityLog::new(since, group.members.clone());
-        ActivityWatch::with(since, Recorder::new(engine, &group.places, log).map(Some))
+        let recorder = Recorder::new(engine, &group.places, log).and_then(Recorder::adopt);
+        ActivityWatch::with(since, recorder.map(Some))
     }
 
     /// Continues the `log` of a run that was killed.

@@ -200,12 +200,12 @@ impl Finishing<'_, '_> {
         let mut watch = Traffic::of(Keys::new(), taken);
         let going = Keys::from_iter(due.iter().flat_map(|it| it.going.clone()));
         let running_on = still_running(scope, plan, &going, &mut watch);
+        due.iter().for_each(|it| it.copy.finish());
         if !due.is_empty() {
             let places = due.iter().flat_map(|it| &it.copy.copies).map(|it| it.place.clone());
             let members = due.iter().flat_map(|it| it.members.clone()).collect();
             activity::begin(scope, plan, &DataGroup { places: places.collect(), members }, taken);
         }
-        due.iter().for_each(|it| it.copy.finish());
         for PendingSnapshot { mut copy, members, .. } in due {
             if let Err(problem) = copy.await_instant(deadline.saturating_sub(clock.monotonic())) {
                 self.report.warn(skipped(&problem.message));

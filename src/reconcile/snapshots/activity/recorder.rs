@@ -41,8 +41,6 @@ pub struct Recorder {
     places: BTreeSet<PathBuf>,
     /// The time at which this process has begun to watch.
     began: DateTime<Utc>,
-    /// True once the containers that ran already have been found.
-    has_adopted: bool,
     /// The probes of the runs that have not ended, by the index of the run.
     probes: BTreeMap<usize, NetworkProbe>,
     /// The last inspection of each container of a member.
@@ -78,7 +76,6 @@ impl Recorder {
             log,
             places: places.clone(),
             began,
-            has_adopted: false,
             probes: BTreeMap::new(),
             inspected: BTreeMap::new(),
             exits: BTreeMap::new(),
@@ -112,15 +109,12 @@ impl Recorder {
         // The networks of the members have to be known before their visitors are judged.
         self.members_at_work()?;
         missed.iter().try_for_each(|event| self.handle(event))?;
-        Ok(Some(self))
+        self.adopt().map(Some)
     }
 
     /// Handles the events that have arrived, and does what is due.
     pub fn advance(&mut self) -> Result<(), Problem> {
-        if !std::mem::replace(&mut self.has_adopted, true) {
-            self.adopt()?;
-        }
-        self.events.take()?.iter().try_for_each(|event| self.handle(event))?;
+        self.handle_arrived_events()?;
         let now = now();
         if !(self.read_at..self.read_at + READING_PAUSE).contains(&now) {
             self.read_networks();
@@ -128,7 +122,7 @@ impl Recorder {
         if !(self.listed_at..self.listed_at + LISTING_PAUSE).contains(&now) {
             self.list_visitors()?;
         }
-        Ok(())
+        self.judge_visitors()
     }
 
     /// Completes the log up to now, and returns it.
@@ -147,6 +141,7 @@ impl Recorder {
         }
         self.read_networks();
         self.list_visitors()?;
+        self.judge_visitors()?;
         self.log.until = until;
         self.n_known_findings = n_findings(&self.log);
         Ok(self.log.clone())
@@ -156,9 +151,13 @@ impl Recorder {
         n_findings(&self.log) > self.n_known_findings
     }
 
+    fn handle_arrived_events(&mut self) -> Result<(), Problem> {
+        self.events.take()?.iter().try_for_each(|event| self.handle(event))
+    }
+
     /// Handles all events up to now, and returns that time.
     fn handle_past_events(&mut self) -> Result<DateTime<Utc>, Problem> {
-        self.events.take()?.iter().try_for_each(|event| self.handle(event))?;
+        self.handle_arrived_events()?;
         let until = now();
         let events = self.events.past(self.log.until.max(self.began), until)?;
         events.iter().try_for_each(|event| self.handle(event))?;
@@ -177,8 +176,9 @@ impl Recorder {
         })
     }
 
-    /// Adds the runs and the commands that had begun before the subscription.
-    fn adopt(&mut self) -> Result<(), Problem> {
+    /// Adds the runs and the commands that had begun before the subscription. That has to be done before a new
+    /// version starts, or its first calls would be missing from the count of its database.
+    pub fn adopt(mut self) -> Result<Recorder, Problem> {
         for (key, container) in self.members_at_work()? {
             let Some(started) = container.started_at.filter(|at| *at < self.began) else {
                 continue;
@@ -197,7 +197,7 @@ impl Recorder {
                 run.ended = Some(self.began);
             }
         }
-        Ok(())
+        Ok(self)
     }
 
     /// Inspects the containers of the members that have a process, and notes the networks of all.
@@ -225,8 +225,7 @@ impl Recorder {
                 *last = (*last).max(*at);
             }
             (RunStep::Created | RunStep::Started, None) => {
-                let is_writer = self.visitors.is_writer(&self.engine, event)?;
-                self.log.jobs.extend(is_writer.then(|| event.name.clone()));
+                self.visitors.note(&self.engine, event)?
             }
             (RunStep::Exec(command), Some(key)) => {
                 let container = match self.inspected.get(id) {
@@ -325,7 +324,17 @@ impl Recorder {
 
     fn list_visitors(&mut self) -> Result<(), Problem> {
         self.listed_at = now();
-        self.log.jobs.extend(self.visitors.lasting_writers(&self.engine)?);
+        self.visitors.list_lasting(&self.engine)
+    }
+
+    /// Each takes some requests, and a member that starts meanwhile may be over in a second.
+    fn judge_visitors(&mut self) -> Result<(), Problem> {
+        while let Some(visitor) = self.visitors.unjudged.pop() {
+            if self.visitors.can_write(&self.engine, &visitor)? {
+                self.log.jobs.insert(visitor.name);
+            }
+            self.handle_arrived_events()?;
+        }
         Ok(())
     }
 

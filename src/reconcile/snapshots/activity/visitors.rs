@@ -14,11 +14,27 @@ pub struct Visitors {
     places: Vec<PathBuf>,
     /// The names of the networks of the owners and clients.
     pub networks: BTreeSet<String>,
-    /// The containers that may be removed as soon as they end, each with whether it can write the data.
-    can_write: BTreeMap<ContainerId, bool>,
+    /// Those that have started, and may be writers.
+    pub unjudged: Vec<Visitor>,
+    /// The containers that may be removed as soon as they end, as they were listed at their first event.
+    short_lived: BTreeMap<ContainerId, Option<Container>>,
     /// The ids of containers of other compose services that have started. They last, so one request for
     /// many of them does.
-    unchecked: BTreeSet<String>,
+    unlisted: BTreeSet<String>,
+}
+
+/// A container that has started.
+pub struct Visitor {
+    pub name: String,
+    kind: Kind,
+}
+
+enum Kind {
+    /// It was gone before renew could list it.
+    Unknown,
+    ShortLived(Container),
+    /// It is of another compose service. Its calls over the network are judged with those of all neighbours.
+    Lasting(Container),
 }
 
 impl Visitors {
@@ -27,37 +43,44 @@ impl Visitors {
         Visitors { places: places.iter().cloned().collect(), ..Visitors::default() }
     }
 
-    /// Returns true if an event is the start of a writer. One that is gone before renew has seen it counts.
+    /// Notes the creation or the start of a container, with one request at most.
     ///
     /// # Errors
     /// Fails, as each method does, if the engine does not answer.
-    pub fn is_writer(&mut self, engine: &Engine, event: &RunEvent) -> Result<bool, Problem> {
+    pub fn note(&mut self, engine: &Engine, event: &RunEvent) -> Result<(), Problem> {
         let (id, has_started) = (&event.container, matches!(event.step, RunStep::Started));
         if matches!(event.maker, Maker::Service(_)) {
-            self.unchecked.extend(has_started.then(|| id.0.clone()));
-            return Ok(false);
+            self.unlisted.extend(has_started.then(|| id.0.clone()));
+            return Ok(());
         }
-        if !self.can_write.contains_key(id) {
+        if !self.short_lived.contains_key(id) {
             let listed = engine.with_ids(&[id.0.clone()].into())?;
-            let can_write = match listed.iter().find(|it| it.id == *id) {
-                Some(found) => self.mounts_data(engine, found)? || self.can_call(found),
-                None => true,
-            };
-            self.can_write.insert(id.clone(), can_write);
+            self.short_lived.insert(id.clone(), listed.into_iter().find(|it| it.id == *id));
         }
-        Ok(has_started && self.can_write.get(id) == Some(&true))
+        if has_started {
+            let kind = self.short_lived[id].clone().map_or(Kind::Unknown, Kind::ShortLived);
+            self.unjudged.push(Visitor { name: event.name.clone(), kind });
+        }
+        Ok(())
     }
 
-    /// Names the writers among the containers of other compose services that have started since the last
-    /// call. Their calls over the network are judged with those of all neighbours.
-    pub fn lasting_writers(&mut self, engine: &Engine) -> Result<Vec<String>, Problem> {
-        let (ids, mut names) = (std::mem::take(&mut self.unchecked), Vec::new());
-        for container in engine.with_ids(&ids)? {
-            if ids.contains(&container.id.0) && self.mounts_data(engine, &container)? {
-                names.push(container.name);
-            }
+    /// Lists the containers of other compose services that have started since the last call.
+    pub fn list_lasting(&mut self, engine: &Engine) -> Result<(), Problem> {
+        let ids = std::mem::take(&mut self.unlisted);
+        for container in engine.with_ids(&ids)?.into_iter().filter(|it| ids.contains(&it.id.0)) {
+            let name = container.name.clone();
+            self.unjudged.push(Visitor { name, kind: Kind::Lasting(container) });
         }
-        Ok(names)
+        Ok(())
+    }
+
+    /// Returns true if a visitor can write the data, or may have been able to.
+    pub fn can_write(&self, engine: &Engine, visitor: &Visitor) -> Result<bool, Problem> {
+        match &visitor.kind {
+            Kind::Unknown => Ok(true),
+            Kind::ShortLived(it) => Ok(self.can_call(it) || self.mounts_data(engine, it)?),
+            Kind::Lasting(it) => self.mounts_data(engine, it),
+        }
     }
 
     fn mounts_data(&self, engine: &Engine, container: &Container) -> Result<bool, Problem> {
