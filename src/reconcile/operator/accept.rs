@@ -212,13 +212,18 @@ fn in_the_way(
                 || left_networks.contains(it)
         });
     }
-    // Only a refusal that stands in the way of one of these changes is accepted, with three
-    // exceptions. The first two are a project that belongs to another directory, and a written
-    // file.
+    // Only a refusal that stands in the way of one of these changes is accepted, with some
+    // exceptions, such as a project that belongs to another directory, and a written file.
     let applies = |refusal: &Refusal| match refusal.kind {
         RefusalKind::ProjectMismatch | RefusalKind::WrittenFile => true,
         // Only a container that is to be deleted has been searched.
         RefusalKind::DataInContainer | RefusalKind::SearchFailed => true,
+        // What the host has dropped may have no container.
+        RefusalKind::Removal
+            if refusal.keys().any(|key| target.desired.dropped_by_host.contains_key(&key)) =>
+        {
+            true
+        }
         // A mount that exposes the repository can be accepted before any change is refused for it.
         RefusalKind::ExposesRepository if !memory.accepted.contains(&refusal.fingerprint) => true,
         _ => {

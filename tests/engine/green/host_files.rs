@@ -145,3 +145,32 @@ fn a_record_without_a_selection_is_guarded_too() {
         sandbox.runs(&ALL);
     }
 }
+
+#[test]
+fn a_compose_service_that_has_lost_its_container_too_stays_in_the_release() {
+    let Some(sandbox) = running(STACK, ENV) else { return };
+    let remove_all = || sandbox.compose(["down", "--timeout=0"]);
+    delete_env(&sandbox);
+    sandbox.remove_by_force(&sandbox.ids()["db"][0]);
+    sandbox.renew(["sync"]);
+    sandbox.runs(&ALL);
+    is_refused(&sandbox, "the profile of db is off");
+
+    write_env(&sandbox, ENV);
+    sandbox.renew(["sync"]).expect(0);
+    remove_all();
+    delete_env(&sandbox);
+    sandbox.renew(["sync"]);
+    sandbox.renew(["start", "app"]);
+    sandbox.runs(&ALL);
+    is_refused(&sandbox, ".env is missing");
+
+    write_env(&sandbox, ENV);
+    sandbox.renew(["sync"]).expect(0);
+    remove_all();
+    delete_env(&sandbox);
+    sandbox.renew(["accept", "app"]).expect(0).shows(&["db", ".env is missing"]);
+    sandbox.renew(["start", "app"]).expect(0);
+    assert_eq!(Vec::from_iter(sandbox.ids().into_keys()), ["cache"]);
+    sandbox.settled();
+}

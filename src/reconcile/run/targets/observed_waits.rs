@@ -15,7 +15,8 @@ use renew_base::problem::Problem;
 use renew_core::decide::effective_version::{Decision, WaitList, Waiter, Why};
 use renew_core::decide::needs::Keys;
 use renew_core::decide::plan::{
-    Action, ContainerFact, Observed, ServiceKey, Shared, dropped_by_host, is_change, plan, ties,
+    Action, ContainerFact, Observed, Refusal, ServiceKey, Shared, dropped_by_host, is_change, plan,
+    ties,
 };
 use renew_core::state::Record;
 
@@ -282,13 +283,17 @@ impl Target {
 /// They stay in the release, and are healed from it.
 fn refused_removals(at: &Versions<'_>) -> Keys {
     let Observation { record, observed, .. } = at.observation;
-    let mut refusals = dropped_by_host(at.desired, observed);
+    let mut refusals = dropped_by_host(at.desired, observed, &record.accepted);
     refusals.retain(|refusal| !record.accepted.contains(&refusal.fingerprint));
     if refusals.is_empty() {
         return Keys::new();
     }
     let is_refused = |action: &&Action| refusals.iter().any(|it| it.is_caused_by(action));
-    at.changes(observed).iter().filter(is_refused).map(Action::key).collect()
+    let mut keys = Keys::from_iter(at.changes(observed).iter().filter(is_refused).map(Action::key));
+    // One without a container has no removal to refuse, and would leave the release in silence.
+    let all = refusals.iter().flat_map(Refusal::keys);
+    keys.extend(all.filter(|key| observed.containers_of(key).next().is_none()));
+    keys
 }
 
 /// Names the tool or the person that keeps a compose service stopped.

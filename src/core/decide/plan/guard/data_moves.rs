@@ -18,8 +18,7 @@ pub fn data_moves(
 ) -> BTreeMap<String, BTreeSet<ServiceKey>> {
     let mut moves: BTreeMap<String, BTreeSet<ServiceKey>> = BTreeMap::new();
     for refusal in refusals(desired, memory, observed) {
-        for name in &refusal.services {
-            let key = ServiceKey::new(&refusal.project, name);
+        for key in refusal.keys() {
             if matches!(refusal.kind, RefusalKind::MountMoved | RefusalKind::VolumeMoved)
                 || refusal.kind == RefusalKind::ProjectLeft && leaves_data(&key, desired, observed)
             {

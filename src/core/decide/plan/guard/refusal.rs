@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::plan::Resource;
 use crate::decide::plan::action::{Action, Reason, Step};
 use crate::decide::plan::unmounted::Database;
+use crate::decide::plan::{Resource, ServiceKey};
 
 /// The way out of a change that leaves data behind. Without the pause, the daemon would start a
 /// container again that was stopped for the copy.
@@ -155,6 +155,11 @@ impl Refusal {
     /// Returns true if it is about one of these `networks`.
     pub fn is_about_any(&self, networks: &BTreeSet<Resource>) -> bool {
         self.topology.as_ref().is_some_and(|it| networks.contains(it))
+    }
+
+    /// The compose services that it names.
+    pub fn keys(&self) -> impl Iterator<Item = ServiceKey> {
+        self.services.iter().map(|name| ServiceKey::new(&self.project, name))
     }
 
     /// Its key and description, with the compose service if it is about one.

@@ -21,7 +21,7 @@ pub fn refusals(desired: &Desired, memory: &Memory, observed: &Observed) -> Vec<
         found.extend(renamed_project(renamed, desired, memory, observed));
     }
     found.extend(desired.leaving.iter().flat_map(|leaving| removal(leaving, observed)));
-    found.extend(dropped_by_host(desired, observed));
+    found.extend(dropped_by_host(desired, observed, &memory.accepted));
     for stack in &desired.stacks {
         add_files_elsewhere(&mut found, stack, desired, memory, observed);
         found.extend(moved_mounts(stack, memory, observed));

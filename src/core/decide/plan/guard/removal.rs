@@ -49,14 +49,20 @@ pub fn scaled_to_zero(stack: &DesiredStack, memory: &Memory, observed: &Observed
     found
 }
 
-/// The refusals to remove containers that neither git nor the configuration has dropped.
-pub fn dropped_by_host(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
+/// The refusals to remove compose services that neither git nor the configuration has dropped. One that has
+/// lost its container counts too, until that is `accepted`.
+pub fn dropped_by_host(
+    desired: &Desired,
+    observed: &Observed,
+    accepted: &BTreeSet<String>,
+) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (key, change) in &desired.dropped_by_host {
-        if observed.containers_of(key).next().is_none() {
+        let ServiceKey { project, service: name } = key;
+        let fingerprint = format!("removal {project}/{name}: dropped by the host");
+        if observed.containers_of(key).next().is_none() && accepted.contains(&fingerprint) {
             continue;
         }
-        let ServiceKey { project, service: name } = key;
         let effect = match desired.switched_off.contains(key) {
             true => format!("the profile of {name} is off"),
             false => format!("compose no longer runs {name}"),
@@ -68,7 +74,7 @@ pub fn dropped_by_host(desired: &Desired, observed: &Observed) -> Vec<Refusal> {
             topology: None,
             description: format!("{effect} because of this host, and not of git: {change}"),
             way_out: "restore the file; or if the container is to be removed".to_owned(),
-            fingerprint: format!("removal {project}/{name}: dropped by the host"),
+            fingerprint,
         });
     }
     found
