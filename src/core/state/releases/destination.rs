@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::rotations::{self, Change, Rotation};
+use super::rotations::{self, Change, Extent, Rotation};
 use super::values::{self, Place, SecretValues, Values};
 use super::{Release, in_sequence, load_file};
 use crate::decide::plan::ServiceKey;
@@ -32,6 +32,8 @@ enum SecretsUsed {
     Own,
     /// Some are newer than the release.
     Rotated,
+    /// They are the old ones, since their rotation is what the rollback undoes.
+    Old,
     /// They are those of the restored data, and not today's.
     OfData,
 }
@@ -59,6 +61,10 @@ impl Destination {
                 "Secrets that were rotated after release {} are not rolled back.",
                 self.release.id
             )),
+            SecretsUsed::Old => Some(
+                "This undoes the rotation, so the old secrets return. A rollback to an earlier version keeps today's."
+                    .to_owned(),
+            ),
             SecretsUsed::OfData => Some(
                 "The restored data needs its own secrets, so they replace today's, also those that were rotated since."
                     .to_owned(),
@@ -94,9 +100,9 @@ impl Past {
     pub fn destination(&self, release: &Release, copies: &[&DataCopy]) -> Destination {
         let (own, today) = (values::of(&release.projects), values::of(&self.running));
         let mut wanted = own.clone();
+        let (undone, _) = rotations::compare(&release.projects, &self.running);
         if copies.is_empty() {
             // A rotation is undone only if the rollback is about nothing greater.
-            let (undone, _) = rotations::compare(&release.projects, &self.running);
             let kept = self.rotations.iter();
             for rotation in kept.filter(|it| it.release > release.id && it.extent < undone) {
                 rotations::repeat(&rotation.changes, &mut wanted, &today);
@@ -117,6 +123,7 @@ impl Past {
             });
         let secrets = match copies {
             [] if values::of(&release.projects) != own => SecretsUsed::Rotated,
+            [] if has_other_secrets && undone != Extent::Version => SecretsUsed::Old,
             [_, ..] if has_other_secrets && !changed.is_empty() => SecretsUsed::OfData,
             _ => SecretsUsed::Own,
         };

@@ -98,7 +98,8 @@ fn a_password_is_kept_wherever_the_definition_has_it() {
         ["Secrets that were rotated after release 1 are not rolled back."]
     );
     let undone = to_first(&records[1..], &[]).describe();
-    assert_eq!(undone, ["web gets another value for command, key.env, secrets.pw."]);
+    assert_eq!(undone[0], "web gets another value for command, key.env, secrets.pw.");
+    assert!(undone[1].starts_with("This undoes the rotation"), "{undone:?}");
 }
 
 #[test]
