@@ -288,9 +288,14 @@ impl Sandbox {
 
     /// Starts renew, and kills it and its first `compose up` before that has done anything.
     pub fn kill_before_up<const N: usize>(&self, args: [&str; N]) {
+        self.kill_before_next_up(|| self.start_renew(args));
+    }
+
+    /// The same for the renew that `begin` returns, which may have run for a while.
+    pub fn kill_before_next_up(&self, begin: impl FnOnce() -> super::Running) {
         self.forget_started();
         std::fs::write(&self.wrappers.block_up, "").expect("a file");
-        let renew = self.start_renew(args);
+        let renew = begin();
         let up = wait_for("compose up", 300, || {
             self.started().into_iter().find(|one| one.line.contains(" up "))
         });

@@ -20,10 +20,12 @@ fn a_killed_rollback_of_data_is_one_notice_with_the_error() {
     store::push(&sandbox, "slow", "");
     let cut_off = sandbox.start_renew(["sync"]);
     store::await_db(&sandbox, "slow", "/State/Health/Status", "starting");
-    cut_off.kill_alone();
-    sandbox.trigger(&sandbox.ids()["db"][0], ": >/dead");
-    store::await_db(&sandbox, "slow", "/State/Status", "exited");
-    sandbox.kill_before_up(["sync"]);
+    sandbox.kill_before_next_up(|| {
+        // A command in the container would count as a writer.
+        let dead = format!("{}:/dead", sandbox.ids()["db"][0]);
+        sandbox.docker(["cp", &sandbox.host.join("compose.yaml").display().to_string(), &dead]);
+        cut_off
+    });
     store::sync(&sandbox, 2, "rolled_back");
     sandbox.renew(["sync"]);
 
