@@ -24,7 +24,7 @@ pub trait Stage: Sized {
     const NAME: &str;
     /// A kill comes at one of so many first effects of a run.
     const N_EFFECTS: usize;
-    /// The seeds of `make test-rest`.
+    /// The seeds that are tried unless others are asked for.
     const SAMPLE: &[u64] = &[1, 2, 3];
 
     /// Any step can be dropped: one that makes no sense at its place does something else, or nothing.
@@ -55,12 +55,13 @@ pub fn assert_promises<S: Stage>() {
     }
 }
 
-/// Lives through the `steps` of a history that once broke a promise.
-pub fn replay<S: Stage>(seed: u64, steps: &str) {
+/// Lives through the `steps` of a history that once broke a promise. Its stage is written out, since a seed
+/// draws another one after any change of the generator.
+pub fn replay<S: Stage>(open: impl FnOnce() -> Option<S>, steps: &str) {
     let turns: Vec<Turn<S::Step>> = steps.split(',').map(Turn::named).collect();
     if prerequisites::are_met()
         && needs::root()
-        && let Err((_, Breach { promise, evidence })) = live::<S>(seed, &turns)
+        && let Err((_, Breach { promise, evidence })) = live(open(), &turns)
     {
         panic!("{evidence}\n{promise}");
     }
@@ -72,10 +73,10 @@ fn try_seed<S: Stage>(seed: u64) {
         Some(list) => list.split_terminator(',').map(Turn::named).collect(),
         None => draw_turns::<S>(seed),
     };
-    let Err((n_taken, mut breach)) = live::<S>(seed, &turns) else { return };
+    let Err((n_taken, mut breach)) = live(S::open(seed), &turns) else { return };
     turns.truncate(n_taken);
     if given.is_none() && std::env::var("SHORTEN").as_deref() != Ok("no") {
-        turns = shorten(turns, |fewer| match live::<S>(seed, fewer) {
+        turns = shorten(turns, |fewer| match live(S::open(seed), fewer) {
             Err((_, again)) if again.promise == breach.promise => {
                 breach = again;
                 true
@@ -107,8 +108,8 @@ fn draw_turns<S: Stage>(seed: u64) -> Vec<Turn<S::Step>> {
 }
 
 /// Lives through a history. A breach comes with the number of the turns that led to it.
-fn live<S: Stage>(seed: u64, turns: &[Turn<S::Step>]) -> Result<(), (usize, Breach)> {
-    let Some(mut stage) = S::open(seed) else { return Ok(()) };
+fn live<S: Stage>(stage: Option<S>, turns: &[Turn<S::Step>]) -> Result<(), (usize, Breach)> {
+    let Some(mut stage) = stage else { return Ok(()) };
     stage.begin().map_err(|breach| (0, breach))?;
     for (n_taken, turn) in (1..).zip(turns) {
         stage.take(turn.step, turn.kill).map_err(|breach| (n_taken, breach))?;

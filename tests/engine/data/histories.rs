@@ -2,6 +2,8 @@
 //! `make histories` runs more of them. Only every fifth seed has settings for its data; the others go by
 //! the defaults.
 
+mod openings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -13,51 +15,10 @@ use super::shop::{
 use crate::chaos::{Point, Traps};
 use crate::crossings::generator::{self, Breach, Checked, Stage};
 use crate::no_harm::comparison::eventually;
-use crate::support::{Output, Random, label, text};
+use crate::support::{Output, Random, label, needs, text};
+use openings::{Failure, OPENINGS, Opening, Part};
 
 const STEPS: usize = 8;
-
-/// The parts that a stack may have beside `web`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Part {
-    /// The customer's way to `web`: by the name of a proxy, by a tie, or without either. At most one is drawn.
-    Proxy,
-    FrontEnd,
-    Tunnel,
-    /// A client of the owner of the rows.
-    Exporter,
-    /// Half of the pushes add a line to an env file, which recreates every container.
-    Variable,
-    StartFirst,
-    /// Without it `web` owns the rows. The following parts need it.
-    Database,
-    DatabasePort,
-    Migration,
-    /// It takes its jobs from a queue.
-    Worker,
-    /// `web` owns further listed data.
-    Uploads,
-}
-
-/// A first failure in which something else may have served. Chance alone draws each about once in
-/// a hundred histories.
-#[derive(Debug, Clone, Copy)]
-struct Opening {
-    needs: &'static [Part],
-    /// The new tags of the push.
-    tags: &'static [(&'static str, &'static str)],
-}
-
-const OPENINGS: [Opening; 4] = [
-    Opening {
-        needs: &[Part::FrontEnd, Part::Database, Part::Exporter],
-        tags: &[("web", "2"), ("exporter", "2-bad")],
-    },
-    Opening { needs: &[Part::Tunnel, Part::Exporter], tags: &[("exporter", "2-bad")] },
-    Opening { needs: &[Part::Variable, Part::Database, Part::Worker], tags: &[("web", "2-bad")] },
-    // It works on the same schema, and only fails its check.
-    Opening { needs: &[], tags: &[("web", "1-sick")] },
-];
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -99,14 +60,16 @@ fn unwrite(settings: &mut Value) {
 impl History {
     fn draw(seed: u64) -> Option<History> {
         use Part::{
-            Database, DatabasePort, Exporter, FrontEnd, Migration, Proxy, StartFirst, Tunnel,
-            Uploads, Variable, Worker,
+            Database, DatabasePort, Direct, Exporter, FrontEnd, Migration, Proxy, StartFirst,
+            Tunnel, Uploads, Variable, Worker,
         };
         let mut random = Random(seed);
-        let entrance = random.of(&[None, Some(Proxy), Some(FrontEnd), Some(Tunnel), Some(Tunnel)]);
-        let opening = OPENINGS.get(random.below(2 * OPENINGS.len())).copied();
-        let needs = opening.map_or(&[][..], |it| it.needs);
-        let entrance = entrance.filter(|_| needs.iter().all(|part| *part > Tunnel));
+        let entrance = random.of(&[Direct, Proxy, FrontEnd, Tunnel, Tunnel]);
+        // Half of the seeds have none, and 0 is one of those.
+        let turn = seed.wrapping_sub(1) % (2 * OPENINGS.len() as u64);
+        let opening = OPENINGS.get(usize::try_from(turn).expect("a small number")).copied();
+        let (needs, lacks) = opening.map(|it| (it.needs, it.lacks)).unwrap_or_default();
+        let entrance = needs.iter().all(|part| *part > Tunnel).then_some(entrance);
         let chances = [
             (Database, 7),
             (DatabasePort, 2),
@@ -119,7 +82,7 @@ impl History {
         ];
         let mut parts: BTreeSet<Part> = chances
             .into_iter()
-            .filter(|(_, tenths)| random.below(10) < *tenths)
+            .filter(|(part, tenths)| random.below(10) < *tenths && !lacks.contains(part))
             .map(|(it, _)| it)
             .chain(entrance)
             .chain(needs.iter().copied())
@@ -136,12 +99,21 @@ impl History {
             "drain": "0s",
             "env_file": "shop.env",
         });
-        let has_settings = seed.is_multiple_of(5);
-        if !has_settings {
+        if !seed.is_multiple_of(5) {
             parts.remove(&StartFirst);
             unwrite(&mut settings);
         }
-        let log = format!("SEED={seed}: {parts:?} {settings}\n");
+        History::open_with(parts, settings, opening)
+    }
+
+    fn open_with(
+        parts: BTreeSet<Part>,
+        settings: Value,
+        opening: Option<Opening>,
+    ) -> Option<History> {
+        use Part::{Database, Exporter, Worker};
+        let log = format!("{parts:?} {settings}\n");
+        let has_settings = !settings["snapshot"].is_null();
         let shop = Shop::open(settings)?;
         shop.sandbox.write("shop.env", "");
         let traps = Traps::install(&shop.sandbox, None);
@@ -154,7 +126,7 @@ impl History {
         Some(History {
             traps,
             shop,
-            random,
+            random: Random(0),
             parts,
             opening,
             has_settings,
@@ -176,7 +148,7 @@ impl History {
                 Part::Proxy => stack["entrance"] = self.shop.front_end("nginx:1", "web"),
                 Part::FrontEnd => stack["entrance"] = self.shop.front_end("front:1", "web"),
                 Part::Tunnel => stack["entrance"] = self.shop.tunnel("web"),
-                Part::Variable | Part::StartFirst => {}
+                Part::Direct | Part::Variable | Part::StartFirst => {}
                 Part::Database => {
                     (stack["db"], stack["web"]) = (db(&tags["db"]), self.shop.web(&tags["web"]))
                 }
@@ -225,13 +197,21 @@ impl History {
     }
 
     fn fail_first(&mut self, opening: Opening) -> Checked {
-        let mut tags = self.commits[0].clone();
-        tags.extend(opening.tags.iter().map(|(name, tag)| (*name, (*tag).to_owned())));
         if opening.needs.contains(&Part::Variable) {
             self.add_variable();
         }
+        match opening.failure {
+            Failure::Of(tags) => self.deploy(tags).map(drop),
+            Failure::Beside(intruder) => self.fail_beside(intruder, None),
+        }
+    }
+
+    /// Pushes some `new` tags, and syncs.
+    fn deploy(&mut self, new: &[(&'static str, &str)]) -> Checked<Output> {
+        let mut tags = self.commits[self.commits.len() - 1].clone();
+        tags.extend(new.iter().map(|(name, tag)| (*name, (*tag).to_owned())));
         self.push(tags);
-        self.run("sync", None).map(drop)
+        self.run("sync", None)
     }
 
     /// Draws a step that suits the state of the shop, and makes its push. Returns its command.
@@ -278,8 +258,9 @@ impl History {
 
     /// Pushes a `web` that migrates and never listens, while somebody else writes a row.
     fn fail_beside(&mut self, by: Intruder, kill: Option<Point>) -> Checked {
+        // Its schema has to differ from that of each earlier version.
         let (mut tags, version) =
-            (self.commits[self.commits.len() - 1].clone(), self.commits.len());
+            (self.commits[self.commits.len() - 1].clone(), self.commits.len() + 1);
         tags.insert("web", format!("{version}-stuck"));
         self.push(tags);
         writeln!(self.log, "== {by:?} writes meanwhile").expect("a string");
@@ -429,6 +410,8 @@ impl History {
 impl Stage for History {
     const NAME: &str = "data";
     const N_EFFECTS: usize = 20;
+    /// A version that serves and crashes, a worker with a queue, `docker exec`, and a job.
+    const SAMPLE: &[u64] = &[1, 2, 3, 4];
 
     /// The seed of a step, whose choices depend on the state of the shop.
     type Step = u64;
@@ -481,5 +464,25 @@ fn no_history_loses_a_confirmed_write() {
 
 #[test]
 fn a_snapshot_from_beside_an_earlier_failure_is_offered() {
-    generator::replay::<History>(5, "876344,613063");
+    use Part::{Database, Exporter, FrontEnd, Migration, Variable};
+    let parts = [FrontEnd, Exporter, Variable, Database, Migration].into();
+    let verify = json!({ "timeout": "40s", "soak": "0s" });
+    let settings = json!({ "snapshot": ["./data"], "on_failure": "keep", "verify": verify });
+    let Some(mut history) = History::open_with(parts, settings, None) else { return };
+    if !needs::root() {
+        return;
+    }
+    let mut live = || {
+        history.begin()?;
+        history.deploy(&[("web", "2"), ("exporter", "2-bad")])?.expect(2);
+        let output = history.deploy(&[("web", "3-bad")])?.expect(2);
+        let offer = advice(&output, "restore app --copy");
+        history.check(offer.is_some(), "the snapshot must be offered", "")?;
+        history.run(&offer.unwrap_or_default(), None)?;
+        history.check(history.worked, "the advice must help", "")?;
+        history.end()
+    };
+    if let Err(Breach { promise, evidence }) = live() {
+        panic!("{evidence}\n{promise}");
+    }
 }

@@ -91,9 +91,27 @@ pub struct Settings {
 }
 
 impl Repository {
+    /// The first commit of up to three stacks, each with these parts.
+    pub fn of(parts: impl IntoIterator<Item = Vec<Part>>) -> Repository {
+        let stack = |((subnet, name), parts)| Stack {
+            name,
+            parts,
+            version: Version { major: 1, minor: 0 },
+            settings: Settings { level: 1, token: 1, has_cache: true },
+            destination: 1,
+            spool: 0,
+            subnet,
+            is_guest: false,
+            tracks_live_file: true,
+            accepted: Vec::new(),
+        };
+        let stacks = (0..).zip(["shop", "blog", "wiki"]).zip(parts).map(stack).collect();
+        Repository { stacks, n_renames: 0, subnets: String::new() }
+    }
+
     pub fn draw(random: &mut Random) -> Repository {
         use Part::*;
-        let names = &["shop", "blog", "wiki"][..random.of(&[2, 2, 2, 3])];
+        let n_stacks = random.of(&[2, 2, 2, 3]);
         let mut draw = |chances: &[(Part, usize)]| {
             let drawn = chances.iter().filter(|(_, tenths)| random.below(10) < *tenths);
             Vec::from_iter(drawn.map(|(part, _)| *part))
@@ -101,7 +119,7 @@ impl Repository {
         let shared =
             draw(&[(SharedTag, 3), (SharedVariables, 5), (SharedBase, 3), (SharedData, 3)]);
         let mut stacks = Vec::new();
-        for (subnet, name) in (0..).zip(names) {
+        for _ in 0..n_stacks {
             let mut parts =
                 draw(&[(MovingTag, 3), (Twin, 4), (Approval, 5), (Snapshot, 2), (MountedFile, 3)]);
             parts.extend(&shared);
@@ -111,22 +129,10 @@ impl Repository {
             if parts.contains(&MovingTag) {
                 parts.retain(|part| *part != Twin);
             }
-            let settings = Settings { level: 1, token: 1, has_cache: true };
-            stacks.push(Stack {
-                name,
-                parts,
-                version: Version { major: 1, minor: 0 },
-                settings,
-                destination: 1,
-                spool: 0,
-                subnet,
-                is_guest: false,
-                tracks_live_file: true,
-                accepted: Vec::new(),
-            });
+            stacks.push(parts);
         }
         let networks = draw(&[(Network, 6)]);
-        for Stack { parts, .. } in &mut stacks {
+        for parts in &mut stacks {
             parts.extend(draw(&[(AnonymousVolume, 5), (LiveFile, 5), (HealthCheck, 2)]));
             parts.extend(&networks);
             // A snapshot takes no folder with tracked files.
@@ -134,7 +140,7 @@ impl Repository {
                 parts.retain(|part| *part != LiveFile);
             }
         }
-        Repository { stacks, n_renames: 0, subnets: String::new() }
+        Repository::of(stacks)
     }
 
     /// The stack at `index`, or all of them if they share this `part`.

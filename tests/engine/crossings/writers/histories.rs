@@ -1,4 +1,4 @@
-//! The tests, and their tie to the generator.
+//! The random histories, and their tie to the generator.
 
 use super::repository::Repository;
 use super::steps::Step;
@@ -12,41 +12,6 @@ const ROUNDS: usize = 3;
 #[test]
 fn written_data_stays_and_has_one_writer() {
     generator::assert_promises::<World>();
-}
-
-#[test]
-fn a_rollback_does_not_bring_an_old_name_back_beside_the_new_one() {
-    generator::replay::<World>(48, "Rename-.db");
-}
-
-#[test]
-fn a_taker_that_waits_does_not_start_in_the_rollback_of_a_neighbour() {
-    generator::replay::<World>(20, "Pass-.files");
-}
-
-#[test]
-fn a_contested_file_does_not_hold_a_stack_that_has_let_go_of_it() {
-    generator::replay::<World>(15, "Reseed.queue,Pass.queue,Revert.queue");
-}
-
-#[test]
-fn a_giver_is_healed_while_it_waits_for_a_taker_in_another_stack() {
-    generator::replay::<World>(3, "Reseed+.db,Accept.db,Pass.db,Stop.db");
-}
-
-#[test]
-fn an_old_name_is_not_healed_beside_the_new_one() {
-    generator::replay::<World>(243, "Move-.files,Rename-.db,Update-.db,Loss.db");
-}
-
-#[test]
-fn a_giver_that_a_revert_brings_back_waits_for_its_taker() {
-    generator::replay::<World>(271, "Pass-.queue,Loss.queue,Revert.queue");
-}
-
-#[test]
-fn a_rollback_brings_back_what_was_removed_whatever_heal_says() {
-    generator::replay::<World>(269, "Rename+.db,Revert.db");
 }
 
 impl Stage for World {

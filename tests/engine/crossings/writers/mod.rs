@@ -4,6 +4,7 @@
 
 mod histories;
 mod promises;
+mod regressions;
 mod repository;
 mod steps;
 mod world;

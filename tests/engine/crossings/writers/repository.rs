@@ -77,32 +77,62 @@ pub struct Repository {
     pub is_taken_over: bool,
 }
 
+/// A role that moves, as the first commit has it.
+#[derive(Debug, Clone, Copy)]
+pub struct Mover {
+    pub store: Option<Store>,
+    pub has_anonymous_volume: bool,
+    pub restart: &'static str,
+    pub is_needed: bool,
+}
+
+impl Mover {
+    /// One without data, on which nothing depends.
+    pub const PLAIN: Mover =
+        Mover { store: None, has_anonymous_volume: false, restart: "no", is_needed: false };
+}
+
+impl Placeholder {
+    pub const FIRST: Placeholder = Placeholder { edition: 1, is_tracked: true };
+}
+
 impl Repository {
+    /// The first commit, with the `web` of each stack and these `movers`, for a host on which nothing runs.
+    pub fn of(movers: &[Mover], heal: &'static str) -> Repository {
+        let roles = [&[Mover::PLAIN; FIRST_MOVER], movers].concat();
+        let member = |(role, mover): (usize, &Mover)| Member {
+            is_declared: true,
+            stack: role % STACKS.len(),
+            n_renames: 0,
+            version: 1,
+            quality: Quality::Good,
+            stores: BTreeSet::from_iter(mover.store.map(|_| role)),
+            has_anonymous_volume: mover.has_anonymous_volume,
+            restart: mover.restart,
+            is_needed: mover.is_needed,
+        };
+        let members = roles.iter().enumerate().map(member).collect();
+        let stores = roles.iter().map(|it| it.store).collect();
+        Repository { members, stores, heal, is_taken_over: false }
+    }
+
     pub fn draw(random: &mut Random) -> Repository {
-        let placeholder = Placeholder { edition: 1, is_tracked: true };
         let outside = [None, Some(Store::Folder), Some(Store::Folder), Some(Store::Volume)];
-        let tracked = [Store::File(placeholder), Store::FileInFolder(placeholder)].map(Some);
+        let tracked = [Store::File, Store::FileInFolder].map(|kind| Some(kind(Placeholder::FIRST)));
         let kinds = [outside.to_vec(), tracked.to_vec(), [&outside[..], &tracked].concat()];
         let kinds = &kinds[random.of(&[0, 1, 2, 2])];
-        let (mut members, mut stores) = (Vec::new(), Vec::new());
+        let mut movers = Vec::new();
         for role in 0..FIRST_MOVER + random.of(&[2, 2, 3]) {
-            let moves = role >= FIRST_MOVER;
-            let store = random.of(kinds).filter(|_| moves);
-            stores.push(store);
-            members.push(Member {
-                is_declared: true,
-                stack: role % STACKS.len(),
-                n_renames: 0,
-                version: 1,
-                quality: Quality::Good,
-                stores: BTreeSet::from_iter(store.map(|_| role)),
-                has_anonymous_volume: moves && random.below(10) < 6,
-                restart: if moves { random.of(&["no", "always", "unless-stopped"]) } else { "no" },
-                is_needed: moves && random.below(10) < 4,
-            });
+            let store = random.of(kinds);
+            movers.extend((role >= FIRST_MOVER).then(|| Mover {
+                store,
+                has_anonymous_volume: random.below(10) < 6,
+                restart: random.of(&["no", "always", "unless-stopped"]),
+                is_needed: random.below(10) < 4,
+            }));
         }
-        let heal = random.of(&["all", "all", "crashed"]);
-        Repository { members, stores, heal, is_taken_over: random.below(4) == 0 }
+        let repository = Repository::of(&movers, random.of(&["all", "all", "crashed"]));
+        Repository { is_taken_over: random.below(4) == 0, ..repository }
     }
 
     /// The roles that git declares, with their members.
