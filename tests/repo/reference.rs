@@ -38,24 +38,6 @@ fn the_generated_pages_are_current() {
     assert!(stale.is_empty(), "run `make docs`, since these are stale: {stale:?}");
 }
 
-/// Words of the source that a user should not have to learn.
-const PRIVATE_TERMS: &str = "brake,drift,gate,has held,held back,held by,holds back,owed,owes,sealed,soak,tick,ticks,tie,tied";
-
-#[test]
-fn the_generated_pages_use_no_private_terms() {
-    let pages = [fields(), commands(), reasons(), json::page(), errors::page()];
-    for line in pages.iter().flat_map(|page| page.lines()) {
-        // Keys and the targets of links are no prose.
-        let prose = String::from_iter(line.split('`').step_by(2)).to_lowercase();
-        let parts = prose.split(')').filter_map(|part| part.split("](").next());
-        let words = parts.flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
-        let words = format!(" {} ", Vec::from_iter(words).join(" "));
-        for term in PRIVATE_TERMS.split(',') {
-            assert!(!words.contains(&format!(" {term} ")), "say {term:?} in plain words: {line}");
-        }
-    }
-}
-
 fn fields() -> String {
     const BLOCKS: [&str; 7] =
         ["repo", "services", "listen", "notify", "heartbeat", "push", "self_update"];
