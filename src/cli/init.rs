@@ -195,8 +195,11 @@ fn write(
     Draft::check_place(file, draft.earlier)?;
     let own = OwnStack::beside(clients, draft)?;
     // A configuration from an address can be written before the host has an engine.
-    let running = clients.engine().ok().and_then(|engine| engine.running_containers().ok());
-    draft.running = running.unwrap_or_default();
+    if let Ok(engine) = clients.engine() {
+        for container in engine.running_containers().unwrap_or_default() {
+            draft.running.push(engine.with_image_name(container)?);
+        }
+    }
     match args.operand() {
         Some(url) => {
             init::from_url(clients.exec.as_ref(), &clone_request(url, args, draft), draft)?;

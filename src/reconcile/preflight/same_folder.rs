@@ -102,7 +102,11 @@ pub(super) fn twins(preflight: &Preflight<'_>, stack: &Stack) -> Result<Vec<Twin
         // The former name of a renamed project has a refusal of its own.
         let is_own = container.project == project
             || observation.record.projects.contains_key(&container.project);
-        if !is_own && !preflight.is_leaving(&container.id) && folder.runs(container) {
+        if !is_own
+            && !preflight.is_leaving(&container.id)
+            && folder.images.contains_key(&container.compose_service)
+            && folder.runs(&engine.with_image_name(container.clone())?)
+        {
             by_project.entry(&container.project).or_default().push(container);
         }
     }

@@ -29,7 +29,8 @@ pub struct StackFolder<'a> {
 }
 
 impl StackFolder<'_> {
-    /// Returns true if a container runs, and was started from this stack in any clone.
+    /// Returns true if a container runs, and was started from this stack in any clone. It has to come from
+    /// `Engine::with_image_name`.
     pub fn runs(&self, container: &Container) -> bool {
         let Some(image) = self.images.get(&container.compose_service) else { return false };
         let Some(directory) = container.working_dir.as_deref().map(Path::new) else { return false };
@@ -44,13 +45,11 @@ impl StackFolder<'_> {
         if let Some(clone) = clone.filter(|clone| is_same_repository(self.top, clone)) {
             return real_directory.strip_prefix(clone) == Ok(folder);
         }
-        // An image that has lost its name is listed by its id.
-        let has_image =
-            match image.as_deref().filter(|_| !container.image_ref.starts_with("sha256:")) {
-                Some(image) => repository_of(image) == repository_of(&container.image_ref),
-                // Nothing speaks for it then, and a clone of another repository speaks against it.
-                None => clone.is_none_or(|clone| remotes_of(clone).is_empty()),
-            };
+        let has_image = match image {
+            Some(image) => repository_of(image) == repository_of(&container.image_ref),
+            // Nothing speaks for it then, and a clone of another repository speaks against it.
+            None => clone.is_none_or(|clone| remotes_of(clone).is_empty()),
+        };
         folder != Path::new("") && directory.ends_with(folder) && has_image
     }
 

@@ -70,9 +70,13 @@ fn a_project_that_the_configuration_declares_too_is_no_obstacle() {
 }
 
 #[test]
-fn a_folder_of_the_same_name_with_another_program_is_no_obstacle() {
+fn a_folder_of_the_same_name_counts_only_with_the_same_program_also_if_its_tag_has_moved() {
     let Some(sandbox) = run_by_tool("stacks/SANDBOX/") else { return };
     shell(&sandbox, "rm -rf tool/.git");
+    // The engine then lists the container with the id of its image.
+    sandbox.publish("app:1");
+    shell(&sandbox, "docker pull IMAGES/app:1");
+    sandbox.plan_then_sync(2).assert_actions("flows none blocked");
     sandbox.publish("other:1");
     let other = FLOWS.replace("app:1", "other:1");
     sandbox.commit(&[("stacks/SANDBOX/compose.yaml", &other)], "Another program");

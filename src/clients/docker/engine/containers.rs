@@ -210,6 +210,20 @@ impl Engine {
         }
     }
 
+    /// Gives a container the name of the image with which it was created. A list has only its id once that
+    /// name has passed to another image.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn with_image_name(&self, mut container: Container) -> Result<Container, EngineError> {
+        if container.image_ref.starts_with("sha256:")
+            && let Some(seen) = self.inspect(&container.id)?
+        {
+            container.image_ref = seen.image_ref;
+        }
+        Ok(container)
+    }
+
     /// Fills in the ports of restarting containers. A listing omits them, but they will be bound
     /// again in a moment and so are not free. Also corrects the health of a container that was frozen.
     fn completed(&self, mut listed: Vec<Container>) -> Result<Vec<Container>, EngineError> {
