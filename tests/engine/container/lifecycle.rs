@@ -42,6 +42,11 @@ fn a_stop_lets_a_change_finish_and_a_kill_loses_no_snapshot() {
     nas.types("docker kill $NAME; docker exec SANDBOX-db-1 sh -c ': >/go' || :").expect(0);
     nas.up();
     nas.sandbox.comes_up_as("db", "db:2");
+    // Nobody has watched the failed version meanwhile, so only a command restores its data.
+    nas.await_idle();
+    assert_eq!(nas.shop(), "2, 1 2 slow slow-bad, 1 2 slow slow-bad");
+    nas.types(quoted(&nas.renew("why shop"), "--with-data")).expect(0);
+    nas.await_idle();
     assert_eq!(nas.shop(), "2, 1 2 slow, 1 2 slow");
 }
 
