@@ -451,6 +451,10 @@ impl Stage for History {
     fn end(&mut self) -> Checked {
         self.push(self.commits[0].keys().map(|name| (*name, "99".to_owned())).collect());
         self.run("resume app", None)?;
+        // The first run after a kill may only finish a restore.
+        if self.is_cut_off {
+            self.run("sync", None)?;
+        }
         let code = self.run("follow app", None)?.code;
         let fixed = self.running().into_iter().filter(|[.., image]| image.ends_with(":99")).count();
         self.check(code == 0 && self.worked && fixed == self.commits[0].len(), "a fix must run", "")
