@@ -248,8 +248,8 @@ impl Shop {
         order(self.address).inspect(|row| self.ledger.borrow_mut().extend([row.clone()]))
     }
 
-    /// Runs `work`. Once the data has the schema of a stuck version, the `intrusion` writes a row, and then
-    /// lets that version crash.
+    /// Runs `work`. Once the data has the schema of a stuck version, the `intrusion` writes a row. That version
+    /// crashes once the intruder is gone.
     pub fn with_intrusion<T>(&self, intrusion: Intrusion, work: impl FnOnce() -> T) -> T {
         let Intrusion { by, owner, version } = intrusion;
         let (id, data) = (&self.sandbox.id, self.sandbox.host.join("data").display().to_string());
@@ -262,7 +262,7 @@ impl Shop {
         };
         let script = format!(
             "until grep -qx {version} {data}/schema; do [ -e over-{version} ] && exit; sleep 0.1; done
-            {command} till 'request {by:?}{version}' ': >/data/go-{version}' end"
+            {command} till 'request {by:?}{version}' end; : >{data}/go-{version}"
         );
         let intruder = self.sandbox.start_by_shell(&script, &[]);
         let result = work();

@@ -63,7 +63,7 @@ pub const OPENINGS: [Opening; 8] = [
     },
     Opening {
         needs: &[Part::Direct],
-        lacks: OTHER_WRITERS,
+        lacks: &[Part::Database, Part::Exporter],
         failure: Failure::Beside(Intruder::Job),
     },
     Opening {
