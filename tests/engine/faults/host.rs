@@ -361,7 +361,8 @@ fn mid_change_on_its_own_engine() -> Option<(Sandbox, Running)> {
 fn assert_recovers_within_two_runs(sandbox: &Sandbox) {
     let first = sandbox.renew(["sync"]);
     if first.code != 0 {
-        sandbox.renew(["sync"]).expect(0);
+        let second = sandbox.renew(["sync", "--json"]);
+        assert_eq!(second.code, 0, "{second}\n{}", sandbox.renew(["why", "app"]));
     }
     sandbox.runs(&["db", "web"]);
     assert!(sandbox.version("web").starts_with("web:2 "), "{first}");
