@@ -11,7 +11,9 @@ use crate::no_harm::comparison::{Host, Operator, eventually, get};
 use crate::support::{Program, text};
 
 /// Migrates to the version of the image, without a transaction. Version 2 loses the notes and gives up.
+/// It lasts long enough for renew to see it on a busy host, which a restore needs after half a second.
 const MIGRATE: &str = r#"
+[ $version = 1 ] || sleep 2
 sql() {
     if [ -n "$PGHOST" ]; then psql -XqAt -U postgres -v ON_ERROR_STOP=1 -c "$1"
     else sqlite3 -bail -cmd '.timeout 60000' /data/notes.db "$1"; fi

@@ -30,6 +30,11 @@ impl Files {
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", "size=16m", "tmpfs"]).arg(&files.parent);
         run(mount).expect(0);
+        let mounts_of_engine = fs::read_to_string("/proc/1/mountinfo").expect("the mounts");
+        if !mounts_of_engine.contains(&*files.parent.to_string_lossy()) {
+            needs::left_out("the engine's host does not share the mounts of the tests");
+            return None;
+        }
         files.shop.sandbox.amend_config(|config| config["disk_floor"] = "0".into());
         Some(files)
     }

@@ -127,7 +127,7 @@ fn a_file_that_was_changed_while_nothing_ran_on_it_stays() {
     fs::write(&notes, "old").expect("a file");
     // The migration comes first, and mounts the data. The version that fails does not.
     let migrate = with(
-        till("web:2", &["upgrade", "end"]),
+        till("web:2", &["upgrade", "pause 2", "end"]),
         json!({ "volumes": ["./data:/data"], "healthcheck": { "disable": true } }),
     );
     let waits = json!({

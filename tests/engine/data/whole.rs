@@ -115,7 +115,7 @@ fn a_volume_that_is_left_out_keeps_the_data_only_once_it_has_content() {
     sync(&shop.sandbox, 0, "changed");
     let doctor = shop.renew("doctor").shows(&["anonymous volume"]);
     assert!(!doctor.stdout.contains("only by your command"), "{doctor}");
-    push("2", "crash");
+    push("2", "pause 2; exit 1");
     sync(&shop.sandbox, 2, "rolled_back");
     assert_eq!(n_restores(), 1);
 

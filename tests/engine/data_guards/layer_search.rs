@@ -66,6 +66,13 @@ fn root_reads_the_upper_directory_and_follows_no_link() {
     else {
         return;
     };
+    let (container, mounts) =
+        (sandbox.container("web"), std::fs::read_to_string("/proc/self/mountinfo"));
+    if container["Driver"] != "overlay2"
+        && !mounts.expect("the mounts").contains(&sandbox.ids()["web"][0])
+    {
+        return needs::left_out("the tests do not see the engine's layers");
+    }
     let front = watch_engine(&sandbox, |_| Turn::Pass);
     shell(&sandbox, "mkdir host; sqlite3 host/host.db 'create table t (c)'");
     let host = sandbox.root().join("host");
