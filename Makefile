@@ -1,16 +1,16 @@
 # Shortcuts for cargo and scripts/. `make help` prints each `###` heading, and the `##` lines above each target.
-.PHONY: build build-tests build-engine-tests test test-api test-features test-folder test-rest setup-rest thorough crossings histories endless chaos leases soak upgrades released-state unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
+.PHONY: build build-tests build-engine-tests test test-api test-features test-chosen test-related test-all setup-rest crossings histories endless chaos leases soak upgrades released-state unit clippy lint matrix current demo bench release package deny setup setup-test install fuzz docs book picture picture-page image help
 .DEFAULT_GOAL := build
 PREFIX ?= /usr/local
 RELEASED ?= target/released
 
 # The seconds that one test may take. A test that was asked for more than its fixed sample gets a day.
 DEADLINE ?= $(if $(SEEDS)$(STACKS)$(TRIALS)$(REPO_MB),86400,1200)
-# The tests often wait, so four run on each core, and at most eight at a time. Fewer of `test-rest` do: their health
+# The tests often wait, so four run on each core, and at most eight at a time. Fewer of the long runs do: their health
 # checks cost the same each second however slowly a test gets on, and so take over a processor that is overbooked.
 THREADS_ON_1_CORES = 4
-test-rest: THREADS_ON_1_CORES = 3
-test-rest: THREADS_ON_2_CORES = 5
+test-chosen test-related test-all: THREADS_ON_1_CORES = 3
+test-chosen test-related test-all: THREADS_ON_2_CORES = 5
 THREADS ?= $(or $(THREADS_ON_$(shell nproc)_CORES),8)
 # Every command takes the whole workspace: with fewer packages cargo could choose other features, and build again.
 CARGO_TEST = cargo test --workspace $(CARGO_FLAGS)
@@ -19,6 +19,9 @@ SUPERVISED = RUST_TEST_THREADS=$(THREADS) DEADLINE=$(DEADLINE) scripts/tally \
 	$(CARGO_TEST) $(call runner,supervise-tests) --no-fail-fast
 # The engine tests of one tier of tests/engine/tiers.txt, without a deadline. Filters follow.
 tier = RENEW_TIERS=$1 $(CARGO_TEST) $(call runner,in-tiers) --test engine --
+SUITE = 'features always rest unproven'
+# Sets the shell's variable `names` to what scripts/choose-tests prints for some tiers, and with some arguments.
+choose = names=$$($(call tier,$1) --list | scripts/choose-tests $2)
 
 ### Every day
 
@@ -69,33 +72,34 @@ help:
 test-features: build-engine-tests
 	@SHARD= RENEW_TIERS=features $(SUPERVISED) --test engine
 
-## Runs the other engine tests that every change must pass, as root: half an hour or more.
-## SHARD=2/4 runs a quarter.
-test-rest: setup-rest build-engine-tests $(if $(filter-out 1/%,$(SHARD)),,test-api)
-	@RENEW_ENGINE_TIER=required RENEW_TIERS=rest $(SUPERVISED) --test engine
+## Runs `test-api` and the engine tests that are chosen for this commit, as root.
+## With `test`, which has the feature tests among them, that is what .ci/run runs.
+test-chosen: setup build-engine-tests test-api
+	@$(call choose,'features always rest') && \
+		RENEW_ENGINE_TIER=required RENEW_TIERS='always rest' $(SUPERVISED) --test engine -- --exact $$names
 
-## Tests the clients on a real engine and registry. It is part of `test-rest`.
+## Runs all engine tests that are related to some commits, as root: RANGE=main..HEAD.
+test-related: setup build-engine-tests
+	@$(call choose,$(SUITE),'$(or $(RANGE),$(error name some commits, as in RANGE=main..HEAD))') && \
+		RENEW_ENGINE_TIER=required RENEW_TIERS=$(SUITE) $(SUPERVISED) --test engine -- --exact $$names
+
+## Runs all engine tests with `api` and `endless`, as root: hours. A release needs it.
+## SHARD=2/4 runs a quarter, and TESTS="heal:: git::" selects some engine tests.
+## RESUME=FILE records what has passed in FILE, and does not run that again.
+test-all: export RENEW_PASSED = $(if $(RESUME),$(abspath $(RESUME)))
+test-all: setup build-engine-tests $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,test-api endless)
+	RENEW_ENGINE_TIER=required RENEW_TIERS=$(SUITE) $(SUPERVISED) --test engine -- $(TESTS)
+
+## Tests the clients on a real engine and registry.
 test-api: setup-test
 	@SHARD= RENEW_ENGINE_TIER=required $(SUPERVISED) --test api
 
-## Runs the remaining tests, of failures and rare cases: about an hour.
-## TESTS="heal:: git::" selects some, and SHARD=2/4 a quarter.
-thorough: setup build-engine-tests $(if $(TESTS)$(filter-out 1/%,$(SHARD)),,endless)
-	RENEW_ENGINE_TIER=required RENEW_TIERS=thorough $(SUPERVISED) --test engine -- $(TESTS)
-
-## Runs what `test`, `test-rest` and `thorough` have of one folder, as root:
-## FOLDER=git selects src/clients/git, tests/local/git and tests/engine/git.
-test-folder: export RENEW_FOLDER = $(subst /,::,$(shell echo $(FOLDER_PATH) | sed -E 's,^(tests/(local|engine)|src(/(base|core|clients|stacks|reconcile))?)/,,'))
-test-folder: FOLDER_PATH = $(or $(FOLDER:%/=%),$(error name a folder, as in FOLDER=git))
-test-folder: setup build-engine-tests
-	RENEW_ENGINE_TIER=required RENEW_TIERS='features rest thorough' $(SUPERVISED) --lib --test local --test engine
-
-## Runs `test-features` and `test-rest` on the newest engine of `matrix`, as root,
-## with the containerd store and the compose of the image.
+## Runs the tests that are chosen for this commit on the newest engine of `matrix`,
+## as root, with the containerd store and the compose of the image.
 ## TESTS="heal:: git::" selects among all engine tests instead.
 ## COMPOSE=5.6.1, COMPOSE=newest or COMPOSE_PLUGIN=FILE chooses another compose.
-current: $(if $(TESTS),setup,setup-rest)
-	scripts/matrix current $(if $(TESTS),-- $(TESTS),--main)
+current: setup
+	scripts/matrix current $(if $(TESTS),-- $(TESTS),--chosen)
 
 ## Upgrades from each released commit, as root. It builds their binaries, unless the
 ## folder RELEASED=DIR has them. COMMITS="c98cb1a3 1e453159" selects some.
@@ -118,16 +122,16 @@ deny:
 ## Tests every pair of states, changes and events. SEED=2 draws other cells,
 ## CELLS='Approval:*:Removed' selects some, and RENEW=PATH tries another binary.
 crossings: setup-test build-engine-tests
-	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' $(call tier,rest) crossings:: --skip histories:: --nocapture
+	RENEW_ENGINE_TIER=required CELLS='$(or $(CELLS),pairs)' $(call tier,$(SUITE)) crossings:: --skip histories:: --nocapture
 
 ## Tests random histories from SEED on. OF=stacks selects stacks whose waits
 ## overlap, OF=writers programs that move with their data, OF=data a stack
 ## with a busy customer, OF=configs a program that rewrites its config,
 ## OF=sites wrong routes, OF=jobs a job, OF=web buttons, and OF=reporting hangs.
 histories: setup-rest build-engine-tests
-	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,'rest thorough') $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
+	RENEW_ENGINE_TIER=required SEEDS=$(or $(SEEDS),100) $(call tier,$(SUITE)) $(subst stacks,crossings,$(OF))::histories:: --nocapture --test-threads=1
 
-## Runs a hundred thousand ticks of the daemon. It is part of `thorough`.
+## Runs a hundred thousand ticks of the daemon. It is part of `test-all`.
 endless:
 	SHARD= $(SUPERVISED) --test endless
 
@@ -135,16 +139,16 @@ endless:
 ## POINT=change:engine:3:before:all runs one point.
 ## RESUME=FILE records progress in FILE and resumes from it.
 chaos: setup build-engine-tests $(if $(POINT)$(RESUME),,leases)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required $(call tier,thorough) self_update::kills --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 $(call tier,thorough) rollback::random::random_ --nocapture)
-	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 $(call tier,thorough) faults::killed_in_remedy:: container::own_kills:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required $(call tier,$(SUITE)) self_update::kills --nocapture)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required SEEDS=100 $(call tier,$(SUITE)) rollback::random::random_ --nocapture)
+	$(if $(POINT)$(RESUME),,RENEW_ENGINE_TIER=required STRIDE=1 $(call tier,$(SUITE)) faults::killed_in_remedy:: container::own_kills:: builds::killed:: a_tag_comes_back_after_any_kill a_failed_tag_arrives_after_any_kill an_aged_image_is_deployed_after_any_kill removal_is_finished_after_any_kill keeps_the_network_after_any_kill)
 	RENEW_ENGINE_TIER=required POINT=$(POINT) RESUME=$(if $(RESUME),$(abspath $(RESUME))) $(call tier,chaos) --nocapture
 
 ## Kills the holder of a lease slot a hundred times: between its requests to etcd,
 ## then in a change on three hosts.
 leases: setup-rest build-engine-tests
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,thorough) fleet::lease::no_slot
-	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,'features rest') fleet::lease_rollout::
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,$(SUITE)) fleet::lease::no_slot
+	RENEW_ENGINE_TIER=required TRIALS=$(or $(TRIALS),100) $(call tier,$(SUITE)) fleet::lease_rollout::
 
 ## Checks for 20 minutes that a busy daemon does not grow. MINUTES=2 is shorter.
 soak: setup-rest build-engine-tests
@@ -201,13 +205,13 @@ picture: picture-page
 picture-page: setup build-engine-tests
 	mkdir -p target/pictures
 	SCREENSHOTS=$(CURDIR)/target/pictures RENEW_ENGINE_TIER=required unshare --uts sh -c \
-		'hostname node1 && exec env "$$@"' - $(call tier,thorough) live_page::a_deployment_shows fits_a_wide_screen
+		'hostname node1 && exec env "$$@"' - $(call tier,$(SUITE)) live_page::a_deployment_shows fits_a_wide_screen
 	cp target/pictures/mixed-1280-light.png docs/page.png
 	cp target/pictures/wide.png docs/service.png
 
 ### Tools for the tests
 
-## Compiles the tests of `test` and `test-rest`.
+## Compiles the tests of `test` and `test-chosen`.
 build-tests:
 	$(CARGO_TEST) --no-run --lib --test local --test fuzz --test repo --test api --test engine
 
@@ -217,12 +221,14 @@ build-engine-tests:
 	cargo build --workspace $(CARGO_FLAGS) $(if $(RENEW),,--bin renew) --test engine
 
 ## Installs the tools of all tests.
+# The test of a release lists the crates for another target, and `scripts/own-engine` has no network.
 setup: setup-rest
 	scripts/setup all
 	@scripts/gitea || echo "setup: the test with a real Gitea cannot run"
 	scripts/podman
+	cargo fetch --locked
 
-## Installs the tools of `test-rest`.
+## Installs the part of them that the histories and the measurements need.
 setup-rest:
 	scripts/setup rest
 	packaging/image/base

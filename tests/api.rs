@@ -1,5 +1,5 @@
 //! The engine and registry clients against a real engine and registry, without the renew
-//! binary. They stand here because `tests/engine` imports nothing of the product. `make test-rest` runs
+//! binary. They stand here because `tests/engine` imports nothing of the product. `make test-api` runs
 //! them.
 
 #![allow(

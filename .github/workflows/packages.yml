@@ -49,10 +49,14 @@ jobs:
           name: dist
           path: dist
 
+  tests:
+    if: inputs.publish
+    uses: ./.github/workflows/test.yml
+
   # The jobs that hold a key run no code of any crate.
   release:
     if: inputs.publish
-    needs: build
+    needs: [build, tests]
     runs-on: ubuntu-24.04
     environment: release
     permissions:

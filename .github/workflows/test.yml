@@ -6,6 +6,7 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+  workflow_call: # by a release
   schedule:
     - cron: "17 4 * * 1" # a release of compose can break a commit that has passed
 
@@ -41,12 +42,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        goal: [test test-rest, current, upgrades, thorough SHARD=1/4, thorough SHARD=2/4, thorough SHARD=3/4, thorough SHARD=4/4]
+        goal: [test test-chosen, current, upgrades, test-all SHARD=1/4, test-all SHARD=2/4, test-all SHARD=3/4, test-all SHARD=4/4]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          fetch-depth: 0 # `make upgrades` builds the released commits
+          fetch-depth: 0 # `make upgrades` builds the released commits, and `make test-chosen` reads the last ones
       # The tests need Debian's packages, root, and an engine that sees their files. A job's own
       # `container:` would be given the runner's engine.
       - name: Run in a Debian container

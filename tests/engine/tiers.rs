@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::support::{needs, project, run};
 
 const DECLARATION: &str = include_str!("tiers.txt");
-const TIERS: [&str; 6] = ["features", "rest", "thorough", "chaos", "soak", "released"];
+const TIERS: [&str; 7] = ["features", "always", "rest", "unproven", "chaos", "soak", "released"];
 
 /// Returns true if make has asked for this long tier, and otherwise reports the test as left out. A
 /// filter that matches it by chance must not cost hours.
@@ -46,8 +46,11 @@ fn every_test_is_in_one_tier_and_filters_select_within_it() {
     assert_eq!(in_tiers, all);
 
     let own = "tiers::every_test_is_in_one_tier_and_filters_select_within_it";
-    assert_eq!(listed("rest", &["tiers::every_", "--skip", "entry", "--test-threads", "1"]), [own]);
-    assert_eq!(listed("features thorough", &["tiers::every_"]), [""; 0]);
+    assert_eq!(
+        listed("always", &["tiers::every_", "--skip", "entry", "--test-threads", "1"]),
+        [own]
+    );
+    assert_eq!(listed("features rest", &["tiers::every_"]), [""; 0]);
     assert!(listed("rest", &["chaos::matrix"]).is_empty() && listed("chaos", &[]).len() == 1);
 }
 

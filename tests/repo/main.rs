@@ -7,6 +7,7 @@
     reason = "tests read files, start processes, and fail by panicking"
 )]
 
+mod choice;
 mod docs;
 mod makefile;
 mod reference;

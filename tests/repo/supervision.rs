@@ -68,15 +68,20 @@ fn an_executable_is_run_although_its_path_looks_like_an_assignment() {
 }
 
 #[test]
-fn a_folder_selects_the_tests_whose_names_begin_with_it() {
-    let passed = |folder: &str| {
+fn a_run_that_is_resumed_leaves_out_what_has_passed() {
+    let passed = tempfile::NamedTempFile::new().expect("a file");
+    let n_run = || {
         let mut command = Command::new(SCRIPT);
         command.arg(std::env::current_exe().expect("these tests")).env_remove("SHARD");
-        let output = command.env("RENEW_FOLDER", folder).output().expect("bash");
+        let command = command.args(["setup::", "tally::"]).env("RENEW_PASSED", passed.path());
+        let output = command.output().expect("bash");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).matches("... ok").count()
     };
-    assert_eq!((passed("setup"), passed("etup")), (1, 0));
+    assert_eq!([n_run(), n_run()], [2, 0]);
+    let names = std::fs::read_to_string(passed.path()).expect("the names");
+    std::fs::write(passed.path(), names.replace("setup::", "etup::")).expect("other names");
+    assert_eq!(n_run(), 1);
 }
 
 /// With two threads, `c` begins when `b` has ended, and the time before that is not its own.

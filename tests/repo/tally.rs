@@ -28,12 +28,3 @@ fn the_last_lines_say_what_passed_what_failed_and_what_was_left_out() {
         assert_eq!(output.status.code(), Some(code), "{script}");
     }
 }
-
-#[test]
-fn a_folder_without_a_test_fails() {
-    let mut tally = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/tally"));
-    tally.arg("true").env_remove("RENEW_LEFT_OUT").env("RENEW_FOLDER", "rolback");
-    let output = tally.output().expect("bash");
-    let is_named = String::from_utf8_lossy(&output.stdout).contains("folder rolback");
-    assert!(is_named && !output.status.success(), "{output:?}");
-}

@@ -80,7 +80,7 @@ pub fn newer_compose() -> Option<PathBuf> {
     let newer =
         newer.filter(|it| installed_compose().is_some_and(|own| version(&own) != version(it)));
     if newer.is_none() {
-        needs::left_out("it needs the compose of the image, and an older one: make setup-rest");
+        needs::left_out("it needs the compose of the image, and an older one: make setup");
     }
     newer
 }

@@ -70,7 +70,7 @@ impl Nas {
 
     pub fn within(sandbox: Sandbox) -> Option<Nas> {
         let base = project().join("target/image/base.tar");
-        needs::has("the base of the image: make setup-rest", base.exists()).then_some(())?;
+        needs::has("the base of the image: make setup", base.exists()).then_some(())?;
         let nas = Nas {
             name: sandbox.fill("SANDBOX-renew"),
             folder: sandbox.root().join("renew"),

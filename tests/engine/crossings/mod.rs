@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 use crate::support::{needs, prerequisites, project};
 use table::{Cell, State, WITHOUT_ROW};
 
-/// The cells of `make test-rest`. They have every state, every change and every event.
+/// The cells that run unless others are asked for. They have every state, every change and every event.
 const SAMPLE: &str = "Settled:Secret:BesideDaemon Approval:GitTag:OtherUp TooNew:MovedTag:Pull \
     Lease:Build:Removed Script:MovedTag:Pruned Paused:File:RenewUp Unresolved:Sealed:RenewUp \
     Preflight:Secret:RenewUp NoSnapshot:GitTag:Removed Refused:Variable:RenamedFolder \

@@ -160,7 +160,7 @@ fn change_of_all(
 
 /// Traefik is one of the stacks, and routes to the others.
 fn bump_behind_proxy(runner: Runner, n_stacks: usize) -> Option<Counts> {
-    needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+    needs::has("Traefik: make setup", Program::traefik().is_some()).then_some(())?;
     let host = Host::open(&[])?;
     host.sandbox.amend_config(|config| config["services"] = json!([{ "discover": "*" }]));
     let apps = Vec::from_iter((1..n_stacks).map(|index| format!("app{index}")));

@@ -200,7 +200,7 @@ fn a_compose_that_does_not_let_renew_run_a_hook_runs_it_itself() {
 fn a_hook_that_inherits_survives_an_upgrade_of_compose_and_an_up_by_hand() {
     let Some(sandbox) = knowing(PRE_START) else { return };
     let Some(older) = fetched_compose() else {
-        return needs::left_out("it needs the compose of the image: make setup-rest");
+        return needs::left_out("it needs the compose of the image: make setup");
     };
     let hooks = pre_start(&["x$$A"]);
     let lines =

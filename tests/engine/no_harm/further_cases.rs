@@ -10,7 +10,7 @@ use crate::no_harm::comparison::notes::{Notes, Store};
 use crate::no_harm::comparison::{Host, Operator, Outcome, eventually, generator, get, twice};
 use crate::support::{Output, Program, free_address, text};
 
-/// The number of seeds of `make thorough`.
+/// The number of seeds, unless more are asked for.
 const SEEDS: u64 = 7;
 
 /// Fails unless version 2 answers with both notes, by hand and by renew.

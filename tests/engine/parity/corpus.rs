@@ -24,7 +24,7 @@ const FOUND: &[&str] =
 const MERGED: &str = "compose.override.yml";
 /// How many stacks run in parallel. Each takes up to three of docker's thirty networks.
 const AT_A_TIME: usize = 4;
-/// The stacks of `make thorough`.
+/// The stacks that run unless others are asked for.
 const SAMPLE: [&str; 2] = ["immich", "ghost"];
 
 fn folder() -> PathBuf {

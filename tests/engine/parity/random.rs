@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::support::{Random, Sandbox};
 
-/// The number of seeds of `make thorough`.
+/// The number of seeds, unless more are asked for.
 const SEEDS: u64 = 6;
 /// The number of seeds that run in parallel.
 const AT_ONCE: usize = 6;

@@ -70,7 +70,7 @@ fn a_twin_that_writes_the_same_folder_through_a_link_is_found() {
     assert_eq!(sandbox.containers().len(), STACKS, "the twin, and all stacks but one");
 }
 
-/// Stands in for podman 5, which the thorough tests run: it calls itself so, and finds no path of the host.
+/// Stands in for podman 5, which other tests run: it calls itself so, and finds no path of the host.
 #[test]
 fn an_engine_whose_filter_finds_no_path_hides_no_writer() {
     let Some(sandbox) = Sandbox::open() else { return };

@@ -106,7 +106,7 @@ fn the_page_follows_a_good_and_a_bad_deployment_and_holds_a_hundred_services() {
 /// `make picture` takes the picture of docs/monitoring.md from here.
 #[test]
 fn a_deployment_shows_beside_a_failure() {
-    if !needs::has("Traefik: make setup-rest", Program::traefik().is_some()) {
+    if !needs::has("Traefik: make setup", Program::traefik().is_some()) {
         return;
     }
     let Some(sandbox) = Sandbox::open() else { return };

@@ -1,6 +1,6 @@
 //! Rollback of a new version that crashes, in random cases. A seed chooses what the container holds (ports, a
 //! name, an address, a device) and how it fails. In each case the run that made the change must restore what
-//! ran before. `make thorough` runs ten seeds, `make chaos` a hundred (`SEEDS=100`), and `SEED=4,7` those
+//! ran before. `make test-all` runs ten seeds, `make chaos` a hundred (`SEEDS=100`), and `SEED=4,7` those
 //! named.
 
 use std::fmt::Write;

@@ -46,7 +46,7 @@ impl Tool {
         }
         if matches!(self, Tool::Sops) {
             let Some(sops) = fetched_sops().or_else(|| needs::find_program("sops")) else {
-                needs::left_out("it needs sops, which `make setup-rest` has not fetched");
+                needs::left_out("it needs sops, which `make setup` has not fetched");
                 return None;
             };
             std::os::unix::fs::symlink(sops, sandbox.root().join("bin/sops")).expect("a link");

@@ -137,7 +137,7 @@ impl Host {
 
     /// A host on which Traefik, as the service `proxy`, routes to these apps.
     pub fn with_traefik(apps: &[&str]) -> Option<Host> {
-        needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+        needs::has("Traefik: make setup", Program::traefik().is_some()).then_some(())?;
         let host = Host { routes: Routes::ByLabels, ..Host::open(&[&["proxy"], apps].concat())? };
         host.write("proxy", &host.traefik(&[]), &Value::Null);
         apps.iter().for_each(|name| host.write(name, &app(name, 200), &Value::Null));

@@ -45,7 +45,7 @@ impl Front {
     /// A host on which `shop.test` answers by https, and port 80 redirects.
     pub fn open(self) -> Option<Host> {
         needs::programs(&["caddy", "openssl"]).then_some(())?;
-        needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+        needs::has("Traefik: make setup", Program::traefik().is_some()).then_some(())?;
         let host = Host::open(&["proxy", "shop"])?;
         let keys = host.sandbox.root().join("keys");
         std::fs::create_dir(&keys).expect("a folder");

@@ -42,7 +42,7 @@ http:
 
 #[test]
 fn an_allow_list_in_a_file_of_traefik_stays_and_other_faults_go_back() {
-    if !needs::has("Traefik: make setup-rest", Program::traefik().is_some()) {
+    if !needs::has("Traefik: make setup", Program::traefik().is_some()) {
         return;
     }
     let Some(host) = Host::open(&["proxy", "shop"]) else { return };

@@ -57,7 +57,7 @@ pub fn doomed() -> Value {
 impl Rounds {
     /// A host on which these apps answer through Traefik.
     pub fn open(apps: &[&'static str], runner: Runner, network: Network) -> Option<Rounds> {
-        needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+        needs::has("Traefik: make setup", Program::traefik().is_some()).then_some(())?;
         let host = Host { routes: Routes::ByLabels, ..Host::open(&[])? };
         host.sandbox.amend_config(|config| {
             config["services"] = json!([{ "discover": "*", "on_removed": "down" }]);

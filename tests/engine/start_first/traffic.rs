@@ -37,7 +37,7 @@ impl Proxy {
     fn is_installed(self) -> bool {
         let needed = match self {
             Proxy::Traefik if Program::traefik().is_none() => {
-                return needs::has("Traefik: make setup-rest", false);
+                return needs::has("Traefik: make setup", false);
             }
             Proxy::Traefik | Proxy::Nginx => &["nginx"][..],
             Proxy::Caddy => &["nginx", "caddy"],

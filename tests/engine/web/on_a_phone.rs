@@ -25,7 +25,7 @@ struct Phone {
 impl Phone {
     /// A change of the shop has failed, and ann has tapped the link of its notice.
     fn after_a_notice() -> Option<Phone> {
-        needs::has("Traefik: make setup-rest", Program::traefik().is_some()).then_some(())?;
+        needs::has("Traefik: make setup", Program::traefik().is_some()).then_some(())?;
         needs::programs(&["chromium-headless-shell"]).then_some(())?;
         let pages = Pages::open(|sandbox| {
             let command =
