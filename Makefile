@@ -38,7 +38,7 @@ demo:
 unit:
 	SHARD= $(SUPERVISED) --lib --test local --test fuzz --test repo
 
-## Runs `unit` and `test-features`: five minutes on two cores, once compiled.
+## Runs `unit` and `test-features`: seven minutes on two cores, once compiled.
 ## It names the tests that cannot run here; RENEW_ENGINE_TIER=required fails them.
 test:
 	@scripts/setup test || echo "make test: the tests that need what is missing cannot run; the others follow"
